@@ -9,7 +9,7 @@ to 2 removes one machine, and leaves no replica missing.
 The gate has similar functions. These are separate on purpose, so that the invariants check the gate independently.
 """
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from datetime import timedelta
 from typing import NamedTuple
 
@@ -85,6 +85,19 @@ def names_to_wipe(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     if not are_all_healthy or len(members) > machine_set.replicas:
         picked = [machine for machine in picked if machine.has_delete_annotation]
     return [machine.name for machine in picked if is_available(machine)]
+
+
+def takes_a_used_machine(snapshot: Snapshot, pool: Pool, permit: Permit, never_ready_names: Set[str]) -> bool:
+    """Return whether the permit removes a machine that has been in service, whichever one the controller picks."""
+
+    def was_used(machine: Machine) -> bool:
+        return bool(machine.node_name) and not machine.was_never_available and machine.name not in never_ready_names
+
+    if pool.scope is Scope.CONTROL_PLANE:
+        targets = [machine for machine in snapshot.machines_in_pool(pool) if is_permit_for(permit, machine)]
+        return any(was_used(machine) and not (machine.deleting_since or machine.is_leaving_etcd) for machine in targets)
+    members = _machines_in_set(snapshot, pool, permit.uid)
+    return len(members) > (permit.min_replicas or 0) and all(map(was_used, members))
 
 
 def is_available(machine: Machine) -> bool:

@@ -23,7 +23,7 @@ from typing import NamedTuple
 from guards.core.explain.certificates import describe_due_expiry
 from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import findings_with_start
-from guards.core.explain.remedies import offered_repair_runs
+from guards.core.explain.remedies import down_machine_remedies, offered_repair_runs
 from guards.core.explain.stopped_pools import without_ordinary_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import describe_owed
@@ -48,7 +48,7 @@ from guards.core.requests.blocked_sync import with_blocked_sync_advice
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX, find_workload_problems, stop_topic, workloads_cause
-from guards.core.requests.stops import describe_stop, held_pools, is_all_work_stopped
+from guards.core.requests.stops import describe_stop, has_lasting_effect, held_pools, is_all_work_stopped
 from guards.core.rollout.messages.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.last_run import check_last_run
@@ -160,11 +160,15 @@ def _cause_topics(causes: Iterable[str]) -> list[str]:
 def stalled_run_notice(
     poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState, record: RequestRecord | None = None
 ) -> BackstopNotice | None:
-    """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None."""
+    """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None.
+
+    A run may be without a pod for a good reason, as in the queue of a fleet. Then only a machine that is down is news.
+    """
     # The head of the queue is a running Workflow if there is one, or else the one that has been pending longest.
     run = min(runs, key=lambda run: (run.is_pending, run.last_activity_at))
+    record = record or RequestRecord()
     if run.is_queued_for_semaphore:
-        return None
+        return _unwatched_run_notice(poll, run, record)
 
     last_run = lease_state.last_run
     # A run that was queued has had its turn only since the last poll of the run before it.
@@ -176,18 +180,46 @@ def stalled_run_notice(
     else:
         state = "has not begun to supervise the rollout"
         timeout = _START_GRACE
-    if poll.snapshot.server_time - idle_since < timeout:
-        return None
+    idle_time = poll.snapshot.server_time - idle_since
+    if idle_time < timeout:
+        return _unwatched_run_notice(poll, run, record) if idle_time >= MAX_LEASE_SILENCE else None
 
     text = f"run {run.name} {state}; it has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     problems = _find_machine_problems(poll)
     if problems:
-        text += f"; {_describe_problems(problems, record or RequestRecord())}"
+        text += f"; {_describe_problems(problems, record)}"
     stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
-    remedies = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
+    remedies: tuple[Remedy, ...] = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
+    if problems:
+        remedies += down_machine_remedies(poll)
     return BackstopNotice(
         f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),), causes=tuple(problems)
     )
+
+
+def _unwatched_run_notice(poll: Poll, run: UnfinishedRun, record: RequestRecord) -> BackstopNotice | None:
+    problems = _find_machine_problems(poll)
+    if not problems:
+        return None
+    text = f"{_describe_problems(problems, record)}; run {run.name} waits, and no pod of it watches the cluster"
+    finding = Finding(rule="", text=text, remedies=down_machine_remedies(poll))
+    return BackstopNotice(f"unwatched {run.uid}", (finding,), causes=tuple(problems))
+
+
+def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None:
+    """Return a notice if a machine is down during a stop that holds no work, which `waiting_work_notice` leaves out."""
+    if not has_lasting_effect(poll, record) or _has_just_been_stopped(poll, record):
+        return None
+    problems = _find_machine_problems(poll)
+    if not problems:
+        return None
+    text = f"{_describe_problems(problems, record)}; the cluster's rollouts are stopped, so no run starts by itself"
+    finding = Finding("stopped", text, remedies=(commands.inspect_machines_remedy(poll), commands.explain_remedy(poll)))
+    return BackstopNotice(stop_topic(poll.snapshot), (finding,), causes=tuple(problems))
+
+
+def _has_just_been_stopped(poll: Poll, record: RequestRecord) -> bool:
+    return record.stopped_at is not None and abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE
 
 
 class _IdleState(NamedTuple):
@@ -219,7 +251,7 @@ def waiting_work_notice(
     is_stopped = bool(held_pools(poll, record))
     if _may_start_soon(poll, record) and not problems and not is_stopped:
         return None
-    if problems and record.stopped_at and abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE:
+    if problems and _has_just_been_stopped(poll, record):
         return None
 
     next_run = _predict_next_run(poll, lease_state)

@@ -188,7 +188,8 @@ class ClusterPass:
     ) -> BackstopReport:
         """Handle a Cluster without a run. If work is waiting, start a run for it, or else notify an operator."""
         if record.waiting_since is None:
-            return BackstopReport("has nothing to do")
+            notice = notices.idle_stop_notice(poll, record)
+            return self._send_if_due(poll, record, notice) if notice else BackstopReport("has nothing to do")
         if may_start:
             run_name = self._start_run(poll, record, lease_state, settings)
             if run_name:

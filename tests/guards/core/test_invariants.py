@@ -55,6 +55,22 @@ def test_target_of_a_permit_must_exist(new) -> None:
     assert violated(new, cp=OLD, w=OLD) == {"target"}
 
 
+@pytest.mark.parametrize(
+    ("new", "state", "expected"),
+    [
+        (WORKER, {"w": OLD}, {"window"}),
+        (WORKER, {"w": "old+broken old old"}, {"window"}),
+        (CP_1, {"cp": "old+off old old"}, {"window"}),
+        (WORKER, {"w": "old+broken old old", "windows": "11:00 2h"}, set()),
+        (WORKER, {"w": "old+broken old old", "repair": True}, set()),
+        (WORKER, {"w": "old+hostless old old"}, set()),
+        (CP_1, {"cp": "old+broken old old", "records": [record("cp", "cp-1", successor_was_ready=False)]}, set()),
+    ],
+)
+def test_outside_a_window_only_a_repair_run_takes_a_machine_that_has_been_in_service(new, state, expected) -> None:
+    assert violated(new, **{"windows": "22:00 2h"} | state) == expected
+
+
 def test_target_of_a_permit_must_belong_to_a_pool() -> None:
     assert violated(CP_1, cp="old+orphaned old old") == {"target"}
 

@@ -185,12 +185,12 @@ def test_approval_after_the_first_machine_is_requested_only_once_its_after_machi
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])
-def test_broken_machine_is_replaced_with_its_hooks_without_waiting_for_a_window_or_approval(wait):
+def test_no_hook_runs_for_a_broken_machine_while_it_waits_for_a_window_or_approval(wait):
     lab = Hooked("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
-    run = lab.run(1200, **wait)
-    assert lab.order == [(START, ""), (BEFORE, "w-2"), (AFTER, "w-2")]
-    assert (lab.removed, len(run.suspensions), lab.records) == (["w-2"], 2, [])
+    lab.run(1200, **wait)
+    assert (BEFORE, "w-2") not in lab.order
+    assert (lab.removed, lab.records) == ([], [])
 
 
 @pytest.mark.parametrize("wait", [{"windows": CLOSED_WINDOW}, APPROVAL], ids=["window", "approval"])

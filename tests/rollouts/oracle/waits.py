@@ -31,6 +31,8 @@ PERIOD = 3 * HOUR
 ROUNDING = 1
 """The tolerance in seconds for Kubernetes timestamps, which have whole seconds."""
 RESULT_EXPIRES, REVOCATION_GRACE, STUCK_AFTER = 30, 40, 180
+LAST_START = 20 * 60
+"""With less of a window left, a run may find it too short for a replacement."""
 REPAIR_WITHIN = 150
 """The seconds allowed for a repair permit: 30 s to count as broken, a revoked permit's grace period, and two polls."""
 POOLS = ("cp", "a", "b")
@@ -342,7 +344,7 @@ class Rollout(Cluster):
             if gone and machine.name not in self._away:
                 self._away.add(machine.name)
                 self.departures.append((self.seconds, machine.pool.name))
-                if machine.name not in self.failed and self.scenario.window_left(self.seconds) <= 0:
+                if self.scenario.window_left(self.seconds) <= 0:
                     self.violate("window", f"{machine.name} goes outside a window")
             elif machine.name in self._away and in_service(machine):
                 self._away.remove(machine.name)
@@ -364,9 +366,11 @@ class Rollout(Cluster):
     def _written(self, body, send):
         stored = send()
         for grant in self.grants[self._judged :]:
+            objections = list(self._schedule_objections(grant.pool)) if grant.machines else []
             if any(available(self.machine(name)) for name in grant.machines):
-                for invariant, why in self._objections(grant.pool):
-                    self.violate(invariant, f"permit for {grant.machines}: {why}")
+                objections += self._objections(grant.pool)
+            for invariant, why in objections:
+                self.violate(invariant, f"permit for {grant.machines}: {why}")
         self._judged = len(self.grants)
         return stored
 
@@ -375,6 +379,10 @@ class Rollout(Cluster):
         previous = [name for _, name in self.departures[-1:] if self._confirmed < len(self.departures)]
         waits = self._unfinished_waits(checked=scenario.check_pool in ("", pool.name, *previous))
         yield from (each for each in waits if scenario.budget == 1 or each[0] != "soak")  # else two may be open
+
+    def _schedule_objections(self, pool: PoolRecord) -> Iterator[tuple[str, str]]:
+        """Every machine of these rollouts has been Ready, so this also applies to one that is down."""
+        scenario = self.scenario
         if (left := scenario.window_left(self.seconds)) < REVOCATION_GRACE:
             yield "window", f"{left:.0f}s are left"
         approvals = [each for each in self.approvals if each.specs == self.specs()]
@@ -398,7 +406,7 @@ class Rollout(Cluster):
 
     def _judge_repair(self) -> None:
         """Record a violation if a broken, outdated machine that is the only one down gets no permit although the soak
-        time and health check allow one.
+        time, the health check and the schedule allow one.
         """
         down = sum(pool.replicas for pool in self.pools()) - sum(map(in_service, self.machines()))
         if down > 1 or self.specs() != self.run_specs or any(self._unfinished_waits(checked=True)):
@@ -407,6 +415,8 @@ class Rollout(Cluster):
             machine = self.machine(name)
             if machine is None or machine.up_to_date or name in self._away:
                 continue
+            if any(self._schedule_objections(machine.pool)) or self.scenario.window_left(self.seconds) < LAST_START:
+                self.incomplete = self.seconds
             permitted = any(name in grant.machines and grant.ended > since for grant in self.grants)
             if not permitted and self.seconds - max(since, self.pod_since, self.incomplete) > REPAIR_WITHIN:
                 self.violate("repair", f"{name} is broken and has no permit")

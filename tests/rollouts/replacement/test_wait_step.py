@@ -103,16 +103,6 @@ def test_run_approved_while_window_is_closed_suspends_again_for_the_window():
 
 
 @both_waits
-def test_suspended_run_resumes_to_replace_a_failed_worker_and_then_suspends_again(wait):
-    lab = Watched("w")
-    lab.at(300, lambda: faults.not_ready(lab, "w-2"))
-    run = lab.run(1200, **wait)
-    assert (lab.permitted, ends(run), len(run.suspensions)) == (["w-2"], [Decision.ROLL], 2)
-    assert 300 + REPAIR <= lab.grants[0].at < 300 + REPAIR + 60
-    assert (len(lab.pages("w-2 is unavailable")), read_given_approvals(lab.workflow)) == (1, frozenset())
-
-
-@both_waits
 def test_urgent_notification_is_sent_when_a_failing_check_blocks_repair_of_a_broken_worker(wait):
     lab = Watched("w")
     lab.check(lambda: lab.seconds < 300)
@@ -343,11 +333,36 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
     lab.run(**wait).refused("fence")
 
 
-def test_only_a_dead_worker_is_replaced_while_the_maintenance_window_is_closed():
-    lab = Watched("cp", "w")
+@both_waits
+@pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
+def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
+    lab = Watched("w")
+    if dies_at:
+        lab.at(dies_at, lambda: faults.not_ready(lab, "w-2"))
+    else:
+        lab.break_node("w-2")
+    run = lab.run(1500, **wait)
+    assert (lab.permitted, run.exit) == ([], None)
+    (page,) = lab.pages("")
+    assert "w-2" in page.text
+    assert page.text.index("capi-rollout stop") < page.text.index("--repair")
+
+
+def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
+    lab = Watched("w")
+    lab.break_node("w-2")
+    lab.workflow_spec = {"suspend": True}
+    lab.run(600)
+    assert (lab.permitted, len(lab.pages("--repair"))) == ([], 1)
+
+
+@both_waits
+def test_dead_worker_is_replaced_first_once_the_wait_is_over(wait):
+    lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "w-2"))
-    run = lab.run(1200, **WINDOW)
-    assert (lab.permitted, ends(run), run.exit) == (["w-2"], [Decision.ROLL], None)
+    lab.at(1200, lambda: lab.last.approval and lab.last.approve())
+    lab.run(**SOON if wait is WINDOW else wait).succeeded()
+    assert (lab.permitted[0], lab.grants[0].at >= 1200) == ("w-2", True)
 
 
 def test_run_does_not_resume_in_a_maintenance_window_while_two_control_plane_machines_are_down():

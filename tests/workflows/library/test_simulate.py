@@ -203,12 +203,14 @@ WINDOW, APPROVAL = {"windows": ["sat 22:00 6h"]}, {"approval": {"beforeWorkers":
 
 
 @pytest.mark.parametrize(("wait", "approve_after"), [(WINDOW, None), (APPROVAL, None), (APPROVAL, "72h")])
-def test_dead_machine_is_repaired_during_a_wait(site, wait, approve_after):
+def test_dead_machine_is_replaced_only_once_the_wait_is_over(site, wait, approve_after):
     config = site(hooks={"beforeMachine": [hook("a")]}, **wait)
     run = simulate(config, approve_after=approve_after, faults=[Fault.power_off("web-1", at="30h")], **ONE)
-    assert run.replaced == ("web-1",), run.log
-    assert [f"{call.at:%a %H}" for call in run.hook_calls] == ["Tue 06"]
-    assert "a person approves" not in run.log
+    is_never_approved = wait is APPROVAL and approve_after is None
+    assert run.replaced == (() if is_never_approved else ("web-1",)), run.log
+    assert [f"{call.at:%a}" for call in run.hook_calls] == (
+        [] if is_never_approved else ["Sat" if wait is WINDOW else "Thu"]
+    )
 
 
 def test_dead_machine_that_no_run_repairs_holds_it_beyond_the_window(site):

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.conditions.preconditions import precondition_holds
-from guards.core.gate.conditions.priority import skips_the_queue
+from guards.core.gate.conditions.priority import skips_the_queue, skips_the_schedule
 from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.conditions.successors import successor_holds
@@ -48,7 +48,8 @@ def _may_be_filled_first(request: PermitRequest) -> Iterator[Finding]:
 
 
 def _no_usable_window(request: PermitRequest) -> Iterator[Finding]:
-    return window_holds(request.poll, request.pool)
+    if not skips_the_schedule(request.poll, request.removal):
+        yield from window_holds(request.poll, request.pool)
 
 
 def _retry(request: PermitRequest) -> Iterator[Finding]:
@@ -90,7 +91,14 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     # No data and no capacity is at stake.
     Loss.NOTHING: (_no_successor, _may_be_filled_first),
     # Its capacity is gone already, but its disks may hold the last copy.
-    Loss.BROKEN: (rollout_order_holds, template_change_holds, _no_successor, open_replacement_holds, _retry),
+    Loss.BROKEN: (
+        rollout_order_holds,
+        template_change_holds,
+        _no_successor,
+        open_replacement_holds,
+        _no_usable_window,
+        _retry,
+    ),
     # It may still serve, so it only has an earlier place in the queue.
     Loss.DEGRADED: _IN_TURN,
     # The pool keeps its replicas, so only the data matters.

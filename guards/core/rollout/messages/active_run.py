@@ -16,7 +16,7 @@ from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.gate_summary import hidden_workload_findings, outline_gate
 from guards.core.explain.held_workers import rejected_remediation_findings
 from guards.core.explain.overdue import remedies_for_wait
-from guards.core.explain.remedies import suggest_remedies
+from guards.core.explain.remedies import down_machine_remedies, suggest_remedies
 from guards.core.explain.storage_setup import upcoming_storage_failures
 from guards.core.gate import commands
 from guards.core.gate.conditions.preconditions import is_precondition_wait
@@ -71,6 +71,8 @@ def current_notifications(
     yield from _remediation_messages(poll, acts)
     yield from _wait_messages(poll, verdict)
     yield from attention_messages(poll, verdict, scope)
+    if any(wait.suspends or wait.rule == "suspended" for wait in poll.run_state.waits):
+        yield from _down_alarms(poll, _down_machines(poll))  # this pod may go on polling in place of the `wait` step
 
 
 def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
@@ -243,11 +245,8 @@ def _describe_held_since(poll: Poll) -> str:
 
 def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     """Yield the alarms of the `wait` step that apply at this poll."""
-    machines = exclude_deleting(poll.snapshot.machines)
-    down = [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
-    for machine in down:
-        if not machine.maintenance_annotations:  # otherwise an operator has taken it down
-            yield _down_alarm(poll, machine)
+    down = _down_machines(poll)
+    yield from _down_alarms(poll, down)
 
     # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
     budget_violations = list(find_budget_violations(poll))
@@ -261,10 +260,19 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
         yield _stall_alarm(poll, BLOCKED_CAUSE if is_news else "held", budget_violations)
 
 
-def _down_alarm(poll: Poll, machine: Machine) -> Message:
-    text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
-    key = f"down {machine.uid} {_failure_date(machine)}"
-    return urgent_message(poll, key, Finding(rule="", text=text, remedies=(commands.inspect_machines_remedy(poll),)))
+def _down_machines(poll: Poll) -> list[Machine]:
+    machines = exclude_deleting(poll.snapshot.machines)
+    return [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
+
+
+def _down_alarms(poll: Poll, down: list[Machine]) -> Iterator[Message]:
+    """Yield an alarm for each of these machines that no operator has marked for maintenance."""
+    unexpected = [machine for machine in down if not machine.maintenance_annotations]
+    remedies = down_machine_remedies(poll) if unexpected else ()
+    for machine in unexpected:
+        text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
+        key = f"down {machine.uid} {_failure_date(machine)}"
+        yield urgent_message(poll, key, Finding(rule="", text=text, remedies=remedies))
 
 
 def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machine]) -> Message:

@@ -28,7 +28,7 @@ def is_quiet_stop(poll: Poll | None, result: Result) -> bool:
         if not (is_settled and only_waits(poll, record)):
             return False
     # Whoever stops a run this moment is attending to the cluster, as before a repair. Later, nobody may be.
-    # The backstop then pages for a machine that stays down, but only while work is left.
+    # The backstop then pages for a machine that stays down. Without work left, the stop is no step of a repair.
     is_watched = poll.parameters.automatic_runs not in _WITHOUT_BACKSTOP and has_work_left(poll)
     return (result.exit is Exit.INTERRUPTED and is_watched) or is_whole_but_for_maintenance(poll)
 

@@ -201,7 +201,11 @@ ORDER = {
         ("order", "cp-1 is unavailable and goes"),
     ),
     "no-window": ({"windows": "12:00 1m"}, ("no-window", "longest maintenance window")),
-    "broken-needs-no-window": ({"w": BROKEN, "windows": "12:00 1m"}, None),
+    "repair-needs-no-window": ({"w": BROKEN, "windows": "12:00 1m", "repair": True}, None),
+    "broken-takes-its-turn-for-an-approval": (
+        {"cp": OLD, "w": BROKEN, "canary": '{"": {"beforeWorkers": true}}'},
+        FIRST,
+    ),
 }
 
 
@@ -402,7 +406,7 @@ OPEN_ELSEWHERE = {"x": "just-ready new new new", "records": [record("x", "x-1")]
 APPLIES_TO = {
     "order": ({"cp": OLD}, "order", "degraded healthy"),
     "budget": ({"x": "hostless new new"}, "budget", "degraded healthy"),
-    "window": ({"windows": "12:00 1m"}, "no-window", "degraded surplus healthy"),
+    "window": ({"windows": "12:00 1m"}, "no-window", "broken degraded surplus healthy"),
     "replacement": (OPEN_ELSEWHERE, "replacement", "broken degraded surplus healthy"),
     "template": (pinned("a"), "new-run", "broken degraded healthy"),
     "successor": ({"w_pool": {"version": "v1.36.0"}}, "version-skew", "no-data broken degraded surplus healthy"),

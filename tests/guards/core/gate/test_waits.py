@@ -36,13 +36,11 @@ RECORD = succeeded("w-0", "w-1", available_at=ago(100))
         (Loss.HEALTHY, [RECORD], "suspended soak check approval"),
         (Loss.DEGRADED, [], "suspended check approval"),
         (Loss.BROKEN, [RECORD], "suspended soak check approval"),
-        (Loss.BROKEN, [], "suspended check"),
+        (Loss.BROKEN, [], "suspended check approval"),
         (Loss.NOTHING, [RECORD], "suspended"),
     ],
 )
-def test_removing_a_broken_machine_needs_no_approval_unless_another_replacement_is_unfinished(
-    loss: Loss, stored: list[object], rules: str
-) -> None:
+def test_only_a_machine_without_data_needs_no_approval(loss: Loss, stored: list[object], rules: str) -> None:
     canary = '{"": {"soak": "10m", "beforeWorkers": true}}'
     poll = soaking(records=stored, canary=canary, checks={CEPH: FAILING}, run_state=SUSPENDED)
     found = find_waits(poll, WORKER_POOL, removal(W_2, loss=loss))

@@ -138,13 +138,13 @@ def test_approval_is_not_requested_again_if_the_pod_is_killed_before_or_after_th
     assert (kills, len(run.suspensions)) == ([], 1)
 
 
-def test_repair_of_a_broken_machine_does_not_wait_for_approval() -> None:
+def test_broken_machine_waits_for_approval() -> None:
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-2")
     cluster.advance(620)
     run = cluster.run(canary=WORKERS)
-    assert cluster.removed == ["w-2"]
-    assert_suspended(run, 1)
+    assert cluster.grants == []
+    assert run.suspension.rule == "approval"
 
 
 def test_lease_stays_renewed_for_over_a_week_while_awaiting_approval() -> None:

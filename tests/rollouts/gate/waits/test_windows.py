@@ -97,13 +97,13 @@ def test_adjacent_windows_do_not_interrupt_a_rollout() -> None:
     assert cluster.seconds < HOUR
 
 
-def test_a_broken_machine_is_replaced_outside_a_window() -> None:
+def test_a_broken_machine_goes_first_once_the_window_opens() -> None:
     cluster = Cluster("w")
     faults.not_ready(cluster, "w-3")
     cluster.advance(610)
     cluster.run(windows="02:00 1h", scope="workers").succeeded()
-    assert [(grant.machines, grant.at < HOUR) for grant in cluster.grants[:1]] == [(["w-3"], True)]
-    assert all(grant.at >= 2 * HOUR for grant in cluster.grants[1:])
+    assert cluster.grants[0].machines == ["w-3"]
+    assert all(grant.at >= 2 * HOUR for grant in cluster.grants)
 
 
 def test_control_plane_scale_down_waits_for_the_maintenance_window() -> None:

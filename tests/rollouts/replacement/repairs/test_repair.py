@@ -1,6 +1,4 @@
-"""When a machine counts as broken, and how replacing it (a repair) skips the pool order, maintenance window and
-approval.
-"""
+"""When a machine counts as broken, and how replacing it (a repair) skips the pool order, but not the schedule."""
 
 import pytest
 
@@ -13,9 +11,9 @@ both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def repairs(lab: Lab, **parameters) -> list[str]:
-    """Return the machines that get a permit while the maintenance window is closed, which only broken machines do."""
-    lab.run(20, until=lambda: lab.grants, windows=CLOSED_WINDOW, **parameters)
-    return lab.permitted
+    """Return the unavailable machines that get a permit at once, which only broken machines do."""
+    lab.run(20, until=lambda: lab.grants, **parameters)
+    return [name for name in lab.permitted if not lab.machine(name).is_serving]
 
 
 @both_pools
@@ -59,7 +57,7 @@ def test_newly_not_ready_machine_does_not_count_as_broken_even_if_it_had_an_earl
 
 
 @pytest.mark.parametrize("annotated", [False, True])
-def test_powered_off_worker_needs_the_delete_machine_annotation_to_be_replaced_outside_a_window(annotated):
+def test_powered_off_worker_needs_the_delete_machine_annotation_to_be_replaced(annotated):
     lab = Lab("w")
     faults.cut_power(lab, "w-3")
     if annotated:
@@ -118,22 +116,25 @@ def test_broken_worker_is_replaced_before_a_pool_that_is_earlier_in_the_order():
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL)],
     ids=["cp-window", "w-window", "w-approval"],
 )
-def test_broken_machine_skips_the_maintenance_window_and_approval_but_healthy_machines_wait(pool, hold):
+def test_only_a_repair_run_replaces_a_broken_machine_outside_the_window_or_without_approval(pool, hold):
     lab = Lab(pool)
     lab.break_node(f"{pool}-1")
     run = lab.run(300, **hold)
-    assert lab.permitted == lab.removed == [f"{pool}-1"]
+    assert lab.permitted == []
     assert run.suspension is not None
+    lab.stop_run()
+    lab.rerun(600, repair="true", **hold)
+    assert lab.permitted == lab.removed == [f"{pool}-1"]
 
 
-def test_broken_control_plane_machine_gets_a_permit_although_an_approval_is_still_pending():
+def test_broken_control_plane_machine_gets_no_permit_while_an_approval_is_still_pending():
     lab = Lab("cp")
     run = lab.run(**canary(afterFirstMachine=True))
     assert run.suspension.rule == "approval"
     lab.stop_run()
     lab.break_node("cp-2")
     lab.rerun(100, until=lambda: len(lab.grants) > 1, **canary(afterFirstMachine=True))
-    assert lab.permitted == ["cp-1", "cp-2"]
+    assert lab.permitted == ["cp-1"]
 
 
 @pytest.mark.parametrize(("first", "broken"), [("w", "w-3"), ("cp", "cp-2"), ("cp", "w-3")])
@@ -183,7 +184,7 @@ def test_permit_to_remove_a_broken_machine_is_revoked_when_its_node_recovers():
     lab.stall("cp")
     lab.break_node("cp-1")
     lab.on_grant(extra_faults.recover, lab, "cp-1", delay=10)
-    lab.run(100, windows=CLOSED_WINDOW)
+    lab.run(100, repair="true")
     assert (lab.permitted, lab.unrevoked) == (["cp-1"], [])
     assert lab.grants[0].ended < lab.grants[0].at + 15
 

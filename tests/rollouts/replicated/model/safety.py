@@ -8,7 +8,7 @@
 | several-at-once | more hosts of one volume in one write than the budget allows |
 | overlap | a machine while as many replacements are open as the budget allows |
 | etcd-overlap | a control-plane machine while as many of its replacements are open as etcd tolerates |
-| outside-window | a machine that is not broken while no maintenance window is open |
+| outside-window | a machine that may have data while no maintenance window is open, except in a repair run |
 | no-successor | a machine whose successor cannot be created |
 | other-spec | a worker for a spec that was committed while the permit was in effect |
 | spec-race | a worker for a spec that was committed after the run's last read, before the permit took effect |
@@ -183,8 +183,13 @@ class Review:
     def _window(self, machine: Machine) -> Iterator[tuple[str, str, str]]:
         closed = self.history.closed_times(self.event.at)
         if closed and all(each.start <= self.event.at < each.end - ROUNDING for each in closed):
-            broken = any(is_broken(seen, self.event.at, self.history) for seen, _ in self._recent(machine))
-            excuse = "a broken machine" if broken else self._exception(machine)
+            excuse = self._exception(machine)
+            if self.history.run_at(self.event.at).repair:
+                excuse = "a repair run"
+            elif not machine.was_ready:
+                excuse = excuse or "it was never Ready"
+            elif excuse.endswith(SKIP_FOR_REPAIR):  # which skips only a check
+                excuse = ""
             yield "outside-window", "no window is open", excuse
 
     def _successor(self, machine: Machine) -> Iterator[tuple[str, str, str]]:

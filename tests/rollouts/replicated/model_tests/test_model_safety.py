@@ -198,11 +198,11 @@ def test_open_control_plane_replacements_never_exceed_what_etcd_tolerates(member
     assert script.unsafe() == kinds
 
 
-@pytest.mark.parametrize(("broken", "kinds"), [(False, {"outside-window"}), (True, set())])
-def test_only_a_broken_machine_gets_a_permit_outside_the_windows(broken: bool, kinds: set[str]) -> None:
+@pytest.mark.parametrize(("repair", "kinds"), [(False, {"outside-window"}), (True, set())])
+def test_broken_machine_gets_a_permit_outside_the_windows_only_in_a_repair_run(repair: bool, kinds: set[str]) -> None:
     script = Script(closed=(0, 9000))
-    if broken:
-        script.fail("w-3")
+    script.history.runs[-1].repair = repair
+    script.fail("w-3")
     script.wait(600)
     script.grant("w-3")
     assert script.unsafe() == kinds

@@ -21,7 +21,7 @@ def test_order_of_the_pools(state, expected):
 
 
 @pytest.mark.parametrize(("named", "skips"), [("", True), ("w-1", False)])
-def test_broken_successor_skips_windows_and_approvals_unless_it_is_retried_by_name(named, skips):
+def test_broken_successor_skips_the_queue_unless_it_is_retried_by_name(named, skips):
     poll = make_poll(w=BROKEN, records=[record("w", "w-1")], repairMachines=named)
     (removal,) = predict_removals(poll, pool_of(poll, "w"))
     assert skips_the_queue(poll, removal) is skips

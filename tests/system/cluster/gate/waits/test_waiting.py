@@ -31,7 +31,7 @@ def waits(lab: Lab, run: Run, rule: str, times: int = 1) -> None:
 
 
 @pytest.mark.parametrize("rule", ["window", "approval"])
-def test_run_that_waits_for_a_window_or_approval_still_replaces_a_dead_worker(new_lab: NewLab, rule: str) -> None:
+def test_dead_worker_waits_for_a_window_or_approval_until_a_repair_run_replaces_it(new_lab: NewLab, rule: str) -> None:
     lab = new_lab({CP: 1, WEB: 2}, settings=waiting_for(rule))
     lab.commit(1, WEB)
     run = lab.submit("workers")
@@ -39,13 +39,13 @@ def test_run_that_waits_for_a_window_or_approval_still_replaces_a_dead_worker(ne
 
     dead, died = max(lab.machines(WEB)), time.monotonic()
     lab.set_node(dead, "broken")
-    lab.until(run, "the repair's permit", lambda: lab.seen.grants)
-    print(f"permit {lab.seen.grants[0].at - died - REPAIR_AFTER:.0f} s after the machine counted as broken")
-    waits(lab, run, rule, 2)
-    assert ([each.machine for each in lab.seen.departures], lab.available(WEB, 1)) == ([dead], 1)
+    lab.until(run, "a poll after the machine is broken", lambda: time.monotonic() > died + REPAIR_AFTER + 60, 180, 3)
+    assert (lab.seen.grants, run.phase) == ([], "Running")
 
     lab.commit(2, WEB)
     lab.finish(run, 3, "new-run")
+    lab.finish(lab.submit("workers", "--repair"))
+    assert [each.machine for each in lab.seen.departures] == [dead]
     waits(lab, lab.submit("workers"), rule)
     assert len(lab.seen.departures) == 1
 
