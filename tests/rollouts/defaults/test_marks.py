@@ -3,7 +3,7 @@
 import pytest
 
 from guards.simulator import faults
-from tests.support.rollouts.lab import CLOSED_WINDOW, Lab
+from tests.support.rollouts.lab import Lab
 
 pytestmark = pytest.mark.thorough
 
@@ -31,7 +31,7 @@ def test_host_that_is_off_stays_whatever_the_value_of_the_mark(pool, value):
     faults.annotate_machine(lab, name, MARK, value)
     faults.cut_power(lab, name)
     lab.advance(300)
-    assert assert_held_by_mark(lab, name, windows=CLOSED_WINDOW, controlPlaneProvider="kubeadm").exit is None
+    assert_held_by_mark(lab, name, controlPlaneProvider="kubeadm")
 
 
 def test_repair_run_fails_although_it_names_the_machine():

@@ -51,7 +51,7 @@ def test_rebooting_machine_is_not_wiped_after_a_step_that_no_run_saw(back_first:
 def test_long_dead_machine_is_repaired_after_five_minutes_and_the_run_announces_the_time() -> None:
     cluster = with_dead_worker()
     began, until = cluster.seconds, cluster.now() + timedelta(minutes=5)
-    run = cluster.run(420, workersTimeout="2m", controlPlaneTimeout="2m", stuckAfter="1m", windows=CLOSED)
+    run = cluster.run(315, workersTimeout="2m", controlPlaneTimeout="2m", stuckAfter="1m")
     assert cluster.grants[0].machines == ["w-2"]
     assert 300 <= cluster.grants[0].at - began < 315
     assert f"until {until:%F %H:%M}" in run.logged("downtime")

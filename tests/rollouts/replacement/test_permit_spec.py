@@ -10,7 +10,7 @@ import pytest
 from guards.simulator import LAB, faults
 from guards.simulator.controllers.deployments import machine_sets_of
 from tests.support.rollouts.harness import NEW
-from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, LONG_SOAK, Lab, canary
+from tests.support.rollouts.lab import APPROVAL, LONG_SOAK, Lab, canary
 from tests.support.simulator import extra_faults, permit_edits
 
 FAST_CONTROLLERS = replace(LAB, latency=(0.02, 0.05))
@@ -192,7 +192,7 @@ def test_permit_for_a_broken_worker_allows_no_removal_once_that_worker_has_recov
     lab.break_node("w-3")
     lab.stall("w")
     lab.on_grant(extra_faults.recover, lab, "w-3", delay=20)
-    lab.run(200, scope="workers", windows=CLOSED_WINDOW)
+    lab.run(200, scope="workers", repair="true")
     lab.advance(700)
     assert (lab.permitted, lab.removed) == (["w-3"], [])
 
@@ -201,7 +201,7 @@ def test_no_machine_is_removed_if_a_broken_worker_recovers_just_before_its_permi
     lab = racing("w")
     lab.break_node("w-3")
     lab.before_first_grant(lambda: extra_faults.recover(lab, "w-3"))
-    lab.run(200, scope="workers", windows=CLOSED_WINDOW)
+    lab.run(200, scope="workers", repair="true")
     lab.advance(700)
     assert (len(lab.grants), lab.removed) == (1, [])
 

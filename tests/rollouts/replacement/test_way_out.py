@@ -45,7 +45,7 @@ def test_revert_converges_after_two_successors_of_one_pool_failed_within_a_budge
     assert lab.run(**settings).exit == 3  # they have been down together
     named = {"repair": "true", "repairMachines": "w-4,w-5"}
     run = lab.run(**settings | named | canary(soak="200s", beforeWorkers=approval))
-    (run.resume() if approval else run).succeeded()
+    run.succeeded()  # a repair run needs no approval
     assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
 
