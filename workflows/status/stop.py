@@ -11,7 +11,7 @@ If no run has begun, as after a plain `stop`, a new run is started with the anno
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.machines.accounting import outstanding_permits
+from guards.core.gate.machines.accounting import active_overrides, outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.request_record import (
@@ -36,7 +36,7 @@ from guards.parameters import CONTRACT, Scope
 from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
 from workflows.live.edit import update_with_retry
-from workflows.live.gate import active_overrides, are_all_pools_gated
+from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import cluster_command
 from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
 from workflows.live.notices.stopped import (

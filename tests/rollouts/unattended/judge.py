@@ -16,6 +16,7 @@ from guards.shared.naming import STOP_AFTER_MACHINE
 from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge
 from tests.rollouts.unattended.worker_judge import WorkerJudge
 from tests.support.rollouts.lab import DAY, HOUR
+from tests.support.simulator import permit_edits
 
 ACCIDENTS = ("lost-pod", "full")
 OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
@@ -185,6 +186,7 @@ class RequestJudge:
             notice = notices[index]
             assert notice.commands, f"no next command: {notice.text}"
             has_cause = not site.converged or site.unfinished or site.expiries or site.records
+            has_cause = has_cause or permit_edits.status(site).get("overrides")
             assert has_cause, f"a needless notification: {notice.text}"
             for earlier in notices[:index]:
                 if earlier.at >= self.last_change and _without_numbers(earlier) == _without_numbers(notice):
