@@ -157,6 +157,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
         gatekeeper, "probe_enforcement", Mock(return_value=Mock(inactive_reason=None, no_expiry_reason="no clock"))
     )
     monkeypatch.setattr(own_workflow, "not_rolling_reason", Mock(return_value=None))
+    monkeypatch.setattr(own_workflow, "takes_no_machine", Mock(return_value=False))
     gatekeeper.Gatekeeper(Mock(), Mock(now=lambda: NOON, server_ahead=timedelta), journal, session).write_permits(
         poll, Verdict(None, "")
     )

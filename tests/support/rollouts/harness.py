@@ -31,6 +31,9 @@ class Abandoned(BaseException):
 class Cluster(Simulation):
     """A simulated enforced cluster with control plane `cp`, MachineDeployment `w` and machines numbered from 1."""
 
+    _dropped_in = ""
+    """The second in which a Workflow was last deleted."""
+
     def __init__(self, *changed: str, **options) -> None:
         """Create the cluster, and commit a new Talos configuration to the pools in `changed`."""
         super().__init__(**{"enforce": True, "timings": LAB, "control_plane": "cp", "workers": {"w": 3}} | options)
@@ -111,8 +114,13 @@ class Cluster(Simulation):
         super().put_workflow(name, uid, phase, nodes)
         if is_new and (lease := self.find("Lease", LEASE)):
             workflow = self.find("Workflow", name)
-            if f'"stopped_at":"{workflow.created_at:%FT%TZ}"' in lease.annotations.get(REQUEST_KEY, ""):
-                workflow.created_at += timedelta(seconds=1)  # `stop` returns only after its second
+            second = f"{workflow.created_at:%FT%TZ}"
+            if second == self._dropped_in or f'"stopped_at":"{second}"' in lease.annotations.get(REQUEST_KEY, ""):
+                workflow.created_at += timedelta(seconds=1)  # nobody submits within the second of a stop
+
+    def drop_workflow(self, name) -> None:
+        super().drop_workflow(name)
+        self._dropped_in = f"{self.wall_clock():%FT%TZ}"
 
     def wait(self, seconds):
         assert self.seconds - self.suspended_for < DEADLOCK, "the run never ends"
