@@ -74,8 +74,8 @@ manual-delete:
   do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy, have one
     leader, and are a majority. No check or hook protects the data on its disks.**
 new-run:
-  means: This run may not permit the next removal, for example because a pool's template has changed or a retry is queued. It exits with code 3, or
-    with 1 if Argo has ended its Workflow.
+  means: This run may not permit the next removal, for example because a pool's template has changed, a retry is queued, or a worker
+    commit waits for `submit`. It exits with code 3, or with 1 if Argo has ended its Workflow.
   do: Run the printed `submit` command, unless another run is already queued.
 next:
   means: The named machine is the next to be removed.
