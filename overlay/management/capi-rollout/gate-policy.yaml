@@ -70,6 +70,8 @@ spec:
   - name: not-deleting
     expression: "request.operation == 'CREATE' || !has(oldObject.metadata.deletionTimestamp)"
   variables:
+  - name: exempt
+    expression: "[]"
   - name: cluster
     expression: params.metadata.name.substring(13)
   - name: pools
@@ -118,8 +120,9 @@ spec:
     expression: "params.?status.?overrides.orValue({})"
   - name: opened
     expression: |-
-      // The targets of the overrides that are in effect.
-      variables.overrides.filter(key, !has(variables.overrides[key].expiresAt) || variables.clock.exists(now, now < timestamp(variables.overrides[key].expiresAt)))
+      // The targets of the overrides that are in effect. A DELETE has no clock, so the backstop ends those that admit one.
+      variables.overrides.filter(key, !has(variables.overrides[key].expiresAt) || variables.clock.exists(now, now < timestamp(variables.overrides[key].expiresAt))
+        || request.operation == 'DELETE' && variables.overrides[key].?untilRemoved.orValue(false))
   - name: open
     expression: |-
       // An operator has opened the gate for the whole cluster or for this pool.
@@ -135,7 +138,7 @@ spec:
   - name: permits
     expression: |-
       // Valid permits for this object, and its own override, which alone may lack a UID.
-      // A DELETE has no clock. It ignores a permit's expiry, because the run also revokes the permit.
+      // A DELETE has no clock. It ignores a permit's expiry, because the run or the backstop revokes the permit.
       // A Machine outlives its in-place update, so a change of its Updating condition spends all older entries.
       (params.?status.?permits.orValue([]).filter(p, request.operation == 'DELETE' || !has(p.expiresAt) || variables.clock.exists(now, now < timestamp(p.expiresAt)))
         + (variables.target in variables.opened ? [variables.overrides[variables.target]] : []))
@@ -172,6 +175,53 @@ spec:
       // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
       || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
       && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)
+  - name: conditions
+    expression: "oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))"
+  - name: remediatesWorker
+    expression: |-
+      // A MachineSet sets this reason just before it deletes an unhealthy Machine, and another once it is outdated.
+      request.userInfo.username.matches('^system:serviceaccount:.+:capi-manager$') && variables.pools.exists(pool, pool.startsWith('MachineSet/'))
+      && variables.conditions.exists(c,
+        c.type == 'OwnerRemediated' && c.status == 'False' && c.?reason.orValue('') == 'MachineDeleting')
+  - name: records
+    expression: "params.?status.?replacements.orValue({})"
+  - name: neverReady
+    expression: |-
+      // The worker has no Node, or its Node's state has not changed since a run saw that it had never been Ready.
+      // Without a run, the Machine must never have been Available, and the state must be as old as the Node.
+      !variables.records.exists(name, variables.records[name].?successor.orValue('') == oldObject.metadata.name
+        && variables.records[name].?wasReady.orValue(false))
+      && (!oldObject.?status.?nodeRef.hasValue() || variables.conditions.exists(c, c.type == 'NodeReady' && c.status != 'True'
+        && (variables.records.exists(name, variables.records[name].?successor.orValue('') == oldObject.metadata.name
+            && variables.records[name].?nodeChangedAt.orValue('') == c.lastTransitionTime)
+          || oldObject.status.?phase.orValue('') == 'Running' && has(oldObject.status.lastUpdated)
+          && timestamp(c.lastTransitionTime) <= timestamp(oldObject.status.lastUpdated) + duration('10s')
+          && variables.conditions.exists(a, a.type == 'Available' && a.status == 'False'
+            && [timestamp(a.lastTransitionTime) - timestamp(oldObject.metadata.creationTimestamp)]
+              .exists(age, age >= duration('-10s') && age <= duration('10s'))))))
+  - name: hasPendingPermit
+    expression: |-
+      // A permit need not have a record yet. A used one stays listed, so it counts only if it outlived the worker's health.
+      params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (!has(p.expiresAt) || variables.conditions
+        .exists(c, c.type == 'OwnerRemediated' && timestamp(c.lastTransitionTime) <= timestamp(p.expiresAt))))
+  - name: mayHaveLastCopy
+    expression: |-
+      // A run has listed the worker, or another machine's copies may be missing. They are back once a record is checked.
+      oldObject.metadata.name in params.?status.?lastCopies.orValue([])
+      || !variables.neverReady && (variables.hasPendingPermit || variables.records.exists(name,
+        !(variables.records[name].?checked.orValue(false) && has(variables.records[name].availableAt))))
+  - name: isReleased
+    expression: |-
+      // The worker's pool is exempt, or it or the cluster has an override or has been released.
+      ['MachineDeployment/' + oldObject.metadata.?labels[?'cluster.x-k8s.io/deployment-name'].orValue('')].exists(pool,
+        (variables.cluster + '/workers/' + pool.split('/')[1]) in variables.exempt
+        || [pool, 'Cluster/' + variables.cluster].exists(key,
+          key in variables.opened || key in params.?status.?released.orValue([])))
+  - name: isPermittedWorker
+    expression: |-
+      // A run has permitted a scale-down that takes this worker. That DELETE looks like the health check's.
+      oldObject.metadata.name in variables.records && !has(variables.records[oldObject.metadata.name].departedAt)
+      && params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (p.kind + '/' + p.name) in variables.pools)
   - name: remediating
     expression: |-
       // A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
@@ -226,6 +276,26 @@ spec:
           && !has(p.revokedAt) && p.?expiresAt != old.?expiresAt))
     message: an expired permit cannot be renewed
     reason: Invalid
+  - expression: |-
+      // The backstop may only take permissions away.
+      request.userInfo.username != 'system:serviceaccount:argo:capi-rollout-backstop'
+      || request.kind.kind != 'RolloutPermit' || [oldObject.?status.orValue({})].all(old, [object.?status.orValue({})].all(new,
+        // An override stays as it is, or goes.
+        new.?overrides.orValue({}).all(key, key in old.?overrides.orValue({}) && new.overrides[key] == old.overrides[key])
+        // A permit stays as it is, or is revoked. It stays listed, because a run must still reckon with a late write.
+        && new.?permits.orValue([]).all(p, has(p.revokedAt) || p in old.?permits.orValue([]))
+        && old.?permits.orValue([]).all(p, new.?permits.orValue([]).exists(kept, kept.uid == p.uid))
+        // The other fields hold machines, or decide what a run permits. A release only ends the hold of a health check.
+        && (old.map(key, key) + new.map(key, key)).all(key, key in ['overrides', 'permits', 'overrideHistory', 'released']
+          || key in old && key in new && old[key] == new[key])))
+    message: the backstop may only remove overrides, revoke permits and release health checks
+    reason: Invalid
+  - expression: |-
+      // A health check may not delete a worker that could have the last copy of some data. A person may.
+      request.operation != 'DELETE' || !variables.remediatesWorker || !variables.mayHaveLastCopy
+      || variables.isReleased || variables.isPermittedWorker || size(variables.permits) > 0
+    message: "held by capi-rollout: this worker may have the last copy of some data. Bring it back, or else delete it yourself once its data exists elsewhere"
+    reason: Forbidden
   - expression: |-
       // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
       request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0
@@ -346,8 +416,9 @@ spec:
     expression: "int(params.metadata.labels['capi-rollout/protect'])"
   - name: overrides
     expression: |-
-      // The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
-      params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))
+      // The targets of the overrides that last until they are removed. A DELETE and the scale subresource have no clock.
+      params.?status.?overrides.orValue({}).filter(key,
+        !has(params.status.overrides[key].expiresAt) || params.status.overrides[key].?untilRemoved.orValue(false))
   - name: exempt
     expression: "params.metadata.?annotations[?'capi-rollout/exempt'].orValue('').split(',')"
   - name: pools
@@ -408,24 +479,24 @@ spec:
       // A held scale-down removes no more machines than a run can permit in one write.
       request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
       || variables.machines - variables.after <= variables.step || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A scale-down removes no more machines than the budget allows.
       request.operation != 'UPDATE' || variables.after >= variables.before
       || variables.machines - variables.after <= variables.budget || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A pool that has machines is deleted only with its Cluster, or by clusterctl move.
       request.operation != 'DELETE' || variables.machines == 0 || variables.open || variables.teardown
       || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
-    messageExpression: "'protected by capi-rollout: ' + string(request.kind.kind) + ' ' + string(oldObject.metadata.name) + ' has ' + string(variables.machines) + ' machine(s), and deleting it removes them all at once. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(request.kind.kind) + ' ' + string(oldObject.metadata.name) + ' has ' + string(variables.machines) + ' machine(s), and deleting it removes them all at once. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
       request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0
-    messageExpression: "'protected by capi-rollout: removing ' + string(variables.dropped[0].name) + ' from the topology of Cluster ' + string(variables.cluster) + ' deletes all its machines at once. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool $(kubectl -n default get machinedeployments.cluster.x-k8s.io -l cluster.x-k8s.io/cluster-name=' + string(variables.cluster) + ',topology.cluster.x-k8s.io/deployment-name=' + string(variables.dropped[0].name) + ' -o name | cut -d/ -f2) --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: removing ' + string(variables.dropped[0].name) + ' from the topology of Cluster ' + string(variables.cluster) + ' deletes all its machines at once. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool $(kubectl -n default get machinedeployments.cluster.x-k8s.io -l cluster.x-k8s.io/cluster-name=' + string(variables.cluster) + ',topology.cluster.x-k8s.io/deployment-name=' + string(variables.dropped[0].name) + ' -o name | cut -d/ -f2) --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: "request.kind.kind != 'RolloutPermit' || object.?status.?message.orValue('') != 'capi-rollout protection probe'"
     message: capi-rollout protection probe rejected.
@@ -495,8 +566,9 @@ spec:
     expression: "int(params.metadata.labels['capi-rollout/protect'])"
   - name: overrides
     expression: |-
-      // The targets of the overrides without an expiry. A DELETE and the scale subresource have no clock to check one.
-      params.?status.?overrides.orValue({}).filter(key, !has(params.status.overrides[key].expiresAt))
+      // The targets of the overrides that last until they are removed. A DELETE and the scale subresource have no clock.
+      params.?status.?overrides.orValue({}).filter(key,
+        !has(params.status.overrides[key].expiresAt) || params.status.overrides[key].?untilRemoved.orValue(false))
   - name: exempt
     expression: "params.metadata.?annotations[?'capi-rollout/exempt'].orValue('').split(',')"
   - name: pools
@@ -534,13 +606,13 @@ spec:
       // A held scale-down removes no more machines than a run can permit in one write.
       request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
       || variables.machines - variables.after <= variables.step || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A scale-down removes no more machines than the budget allows.
       request.operation != 'UPDATE' || variables.after >= variables.before
       || variables.machines - variables.after <= variables.budget || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until gate close. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.budget) + ' at once (maxConcurrentUnavailable). Scale down in steps, each after the previous machines are gone. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

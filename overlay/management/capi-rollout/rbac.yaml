@@ -342,7 +342,6 @@ rules:
 - apiGroups:
   - bootstrap.cluster.x-k8s.io
   resources:
-  - talosconfigs
   - talosconfigtemplates
   verbs:
   - get
@@ -457,13 +456,6 @@ rules:
   - get
   - list
 - apiGroups:
-  - bootstrap.cluster.x-k8s.io
-  resources:
-  - talosconfigs
-  verbs:
-  - get
-  - list
-- apiGroups:
   - infrastructure.cluster.x-k8s.io
   resources:
   - metalmachines
@@ -495,6 +487,14 @@ rules:
   - capi-rollout-homelab
   verbs:
   - get
+- apiGroups:
+  - capi-rollout.github.io
+  resources:
+  - rolloutpermits/status
+  resourceNames:
+  - capi-rollout-homelab
+  verbs:
+  - update
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
