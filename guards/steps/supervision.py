@@ -8,18 +8,20 @@ through the Cluster's Lease, and a *session* is one pod's access to that Lease. 
 pods has supervised the rollout.
 """
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.requests.admission import refuse_outdated_continuation
+from guards.core.requests.workers import needs_claim, record_withdrawn_change
 from guards.core.rollout.preflight import check_step_start
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.access import MACHINE
-from guards.kube.lease.requests import read_request_record
+from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.parameters import Parameters, Remediate, Scope
 from guards.runner.loop import supervise
 from guards.runner.poller import Poller
@@ -95,6 +97,8 @@ def _resume_and_supervise(
     if not in_workflow:
         return supervise(poller, first_snapshot, NoOpLeaseSession(scope))
 
+    if uses_lease and scope is Scope.WORKERS and needs_claim(parameters):
+        _record_withdrawn_change(environment, poller, first_snapshot)
     session = _open_session(environment, poller, scope, lease_state, uses_lease=uses_lease)
     remediator = None
     if may_remediate:
@@ -119,6 +123,13 @@ def _recheck_before_start(
     if not refused:
         return None
     return with_start_advice(environment.cluster, poll, refused, lease_state)
+
+
+def _record_withdrawn_change(environment: Environment, poller: Poller, snapshot: Snapshot) -> None:
+    """Leave the workers to a person if the commit that has started this run was reverted in the meantime."""
+    poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), poller.observer.parameters)
+    change = partial(record_withdrawn_change, poll)
+    poller.call_with_retries(lambda: update_request_record(environment.cluster, poll.parameters, change))
 
 
 def _open_session(

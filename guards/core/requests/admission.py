@@ -45,7 +45,13 @@ from guards.core.request_record import (
 from guards.core.requests.baseline import find_baseline, is_before, waiting_before_backstop
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.requests.stops import describe_stop, is_all_work_stopped
-from guards.core.requests.workers import WorkerClaim, find_worker_claim, has_machines_to_change, needs_claim
+from guards.core.requests.workers import (
+    WorkerClaim,
+    find_worker_claim,
+    has_machines_to_change,
+    needs_claim,
+    record_withdrawn_change,
+)
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
@@ -225,7 +231,7 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
 
     request = _new_request(poll, record, submission)
     if submission.origin is Origin.TRIGGER and needs_claim(parameters):
-        request = _with_worker_claim(poll, record, request)
+        request = _with_worker_claim(poll, record_withdrawn_change(poll, record), request)
     record = with_request(record, snapshot, request)
 
     if parameters.tcp_generation:

@@ -8,8 +8,11 @@ for a person, and such an edit must not release it. So a triggered run takes wor
 
 Otherwise its request has only the control plane in its scope. The run gives no worker a permit, and ends with
 `new-run` if one waits. With `backstop: all`, a commit to the workers needs no person, so nothing is left out.
+
+A commit to the control plane that is reverted before it has changed a machine gives no reason any more.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
@@ -138,6 +141,20 @@ def _has_same_workers(poll: Poll, request: RolloutRequest) -> bool:
     return fingerprint_specs(poll.snapshot).workers == request.spec_fingerprints.workers
 
 
+def record_withdrawn_change(poll: Poll, record: RequestRecord) -> RequestRecord:
+    """Take the workers out of an automatic request whose commit was reverted before it had changed a machine."""
+    request, control_plane = _unfinished_request(record), control_plane_of(poll.snapshot)
+    if request is None or control_plane is None or not request.submission.origin.is_automatic:
+        return record
+    if not (request.changes_control_plane and _has_new_machine_spec(control_plane, record)):
+        return record
+    machines = poll.snapshot.machines_in_pool(control_plane)
+    has_begun = any(spec_applied_at(machine) >= request.submission.created_at for machine in machines)
+    if has_begun or has_machines_to_change(poll) or _only_reverts_workers(poll):
+        return record
+    return replace(record, request=replace(request, scope=Scope.CONTROL_PLANE, changes_control_plane=False))
+
+
 def wait_for_provider(poll: Poll) -> Finding | None:
     """Return what a run waits for before it records its request, if it cannot tell yet what its change replaces."""
     control_plane = control_plane_of(poll.snapshot)
@@ -154,8 +171,9 @@ def wait_for_provider(poll: Poll) -> Finding | None:
 
 
 def leaves_workers(record: RequestRecord, parameters: Parameters) -> bool:
-    """Return whether this is a triggered run that was admitted without the workers."""
+    """Return whether this is an automatic run of the whole cluster whose request leaves out the workers."""
     request = record.request
     if request is None or not is_request_of_run(record, parameters.workflow_uid):
         return False
-    return request.submission.origin is Origin.TRIGGER and request.scope is Scope.CONTROL_PLANE
+    is_narrowed = parameters.scope is Scope.ALL and request.scope is Scope.CONTROL_PLANE
+    return request.submission.origin.is_automatic and is_narrowed

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.capi.control_planes import kubeadm
-from tests.rollouts.unattended.recipes import cli, follow, remedy_with
+from tests.rollouts.unattended.recipes import add_check, cli, follow, remedy_with
 from tests.rollouts.unattended.test_cluster_class import Classy
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import DAY, HOUR
@@ -254,3 +254,42 @@ def test_the_revert_of_a_worker_commit_still_waits_after_a_scaling(install):
     site.push_replicas("cp", 5)
     site.live()
     assert workers_removed(site) == 1
+
+
+@pytest.mark.parametrize("delay", ["hold", "window", "check", "check, and no event", "check after a lost pod"])
+def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_commit_waiting(install, delay):
+    site = install(windows="03:00 3h" if delay == "window" else "")
+    original = site.pool("cp").template.config
+    if delay == "hold":
+        site.hold()
+    elif delay != "window":
+        add_check(site, lambda: site.pool("cp").template.config == original)
+    site.push("w")
+    site.push("cp")
+    site.live(100)
+    if "lost pod" in delay:
+        site.active.lose_pod()
+        site.live(until=lambda: site.automatic_runs)
+        site.live(100)
+    site.lift_hold()
+    site.has_trigger = "no event" not in delay
+    site.push_config("cp", original)
+    site.live(4 * HOUR)
+    assert not site.removed
+    assert "[new-run]" in site.runs[-1].sentence
+
+    follow(site, remedy_with(site, " submit "))
+    site.live()
+    assert site.removed == ["w-1", "w-2"]
+
+
+def test_a_persons_run_takes_the_workers_although_the_control_plane_is_reverted(install):
+    site = install(has_trigger=False)
+    original = site.pool("cp").template.config
+    add_check(site, lambda: site.pool("cp").template.config == original)
+    site.push("w", "cp")
+    site.submit()
+    site.live(100)
+    site.push_config("cp", original)
+    site.live()
+    assert site.removed == ["w-1", "w-2"]
