@@ -8,6 +8,7 @@ from dataclasses import replace
 import pytest
 
 from tests.rollouts.oracle.waits import Event, Rollout, Scenario, generate
+from tests.support.rollouts.harness import pages
 
 pytestmark = pytest.mark.thorough
 
@@ -102,3 +103,10 @@ def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_p
     resumed = rollout.seconds
     run.resume().succeeded()
     assert rollout.grants[-1].at - resumed < 200
+
+
+@pytest.mark.parametrize(("lasts", "count"), [(120, 0), (500, 1)])
+def test_check_that_cannot_be_read_pages_after_the_progress_timeout(lasts: int, count: int) -> None:
+    rollout = Rollout(replace(SMALL, stable_for=60, events=(Event("check errors", 1, 5, lasts=lasts),)))
+    assert rollout.play() == {}
+    assert len(pages(rollout)) == count

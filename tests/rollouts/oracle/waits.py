@@ -187,6 +187,7 @@ class Rollout(Cluster):
         self.arrivals: list[tuple[float, MachineRecord]] = []
         self.evaluations: list[tuple[float, bool]] = []
         self.check_fault = ("", -math.inf)
+        self.unreadable_since = math.inf
         self.failed: dict[str, float] = {}
         self.node_trouble = self.incomplete = -math.inf
         self._away: set[str] = set()
@@ -305,7 +306,9 @@ class Rollout(Cluster):
         fault = self._fault()
         self.evaluations.append((self.seconds, not fault))
         if fault == "check errors":
+            self.unreadable_since = min(self.unreadable_since, self.seconds)
             raise ConnectionError
+        self.unreadable_since = math.inf
         samples = [] if fault == "check is empty" else [{"metric": {}, "value": [0, "0" if fault else "1"]}]
         body = {"status": "success", "data": {"resultType": "vector", "result": samples}}
         return evaluate_response(Response(200, {}, json.dumps(body).encode()), "url")
@@ -425,9 +428,12 @@ class Rollout(Cluster):
         return self.seconds - self.node_trouble < STUCK_AFTER
 
     def _judge_pages(self) -> None:
+        """A run pages for a Node in trouble, and for a check that it has been unable to read for `stuckAfter`."""
         found = pages(self)
-        if len(found) > self._paged and not self._is_troubled():
-            self.violate("page", found[-1])
+        is_unreadable = self.seconds - self.unreadable_since >= STUCK_AFTER - ROUNDING
+        for page in found[self._paged :]:
+            if not (self._is_troubled() or (is_unreadable and "[check]" in page)):
+                self.violate("page", page)
         self._paged = len(found)
 
     def _notified(self, message) -> None:
