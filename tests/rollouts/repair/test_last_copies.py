@@ -506,3 +506,50 @@ def test_silent_worker_that_ties_with_available_ones_is_marked_before_it_is_scal
     assert "annotate machines.cluster.x-k8s.io a-1 cluster.x-k8s.io/delete-machine=true" in run.sentence
     world.mark("a-1")
     assert (world.repair("a-1").exit, world.removed) == (0, ["a-1"])
+
+
+def delete_by_hand(world: Outage, name: str) -> None:
+    """Delete a Machine while no run is active, and let its successor become Ready."""
+    world.recorder.deleted_by_hand.add(name)
+    faults.delete(world.cluster, name)
+    world.cluster.advance(1800)
+
+
+@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
+@pytest.mark.parametrize("other", ["a-1", "b-1"])
+@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
+def test_it_needs_a_name_if_another_was_deleted_by_hand_while_it_was_down(has_rolled_out, other, flag):
+    world = Outage({"a": 3, "b": 2})
+    if has_rolled_out:
+        world.git.commit("cp")
+        world.run().succeeded()
+    world.cluster.advance(3600)
+    world.fail("a-2")
+    delete_by_hand(world, other)
+    world.git.commit("a")
+    refused = world.run(flag)
+    refused.refused("repair")
+    assert "a-2" not in world.permitted
+
+    world.take(next(each for each in world.explained() if "a-2" in each.machines))
+    assert "a-2" in world.permitted
+
+
+def test_machine_that_fails_long_after_a_deletion_by_hand_needs_no_name():
+    world = Outage({"a": 3, "b": 2})
+    world.cluster.advance(3600)
+    delete_by_hand(world, "b-1")
+    world.fail("a-2")
+    world.git.commit("a")
+    world.run().succeeded()
+
+
+def test_machine_that_was_down_at_a_scale_up_needs_no_name_if_the_roster_shows_that_none_has_left():
+    world = Outage({"a": 3, "b": 2})
+    world.git.commit("cp")
+    world.run().succeeded()
+    world.fail("a-2")
+    world.cluster.scale("b", 3)
+    world.cluster.advance(1800)
+    world.git.commit("a")
+    world.run().succeeded()

@@ -5,6 +5,7 @@ Replicated storage survives the loss of one machine. But some data may exist onl
 1. It is down together with another machine that has data.
 2. It is down while the copies of a wiped machine may still be rebuilding.
 3. It was down during such a rebuild, and returned just before this run began.
+4. It was down when a Machine was created that no run has recorded, and that may be the successor of a wiped one.
 
 Until such a machine recovers, a run removes it only if an operator names it with `--machine`.
 
@@ -15,16 +16,17 @@ available for `RECOVERY_PERIOD`.
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import (
     damaged_uids,
     recorded_last_copies,
     remaining_damaged_uids,
 )
 from guards.core.gate.machines.emptiness import empty_workers_for_repair, never_ready_workers
-from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
-from guards.core.gate.machines.roster import is_in_service
+from guards.core.gate.machines.roster import group_machines_by_pool, is_in_service
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.heartbeats import Heartbeats, HeartbeatStatus
 from guards.core.model import Machine
@@ -51,7 +53,7 @@ def _compute_last_copies(poll: Poll) -> frozenset[str]:
 
     down = [machine for machine in down_machines_with_data(poll) if _endangers_data(poll, machine)]
     for machine in exclude_deleting(down):
-        if len(down) > 1 or _is_down_during_rebuild(poll, machine):
+        if len(down) > 1 or _is_down_during_rebuild(poll, machine) or _was_down_at_unseen_creation(poll, machine):
             names.add(machine.name)
 
     for record in _unconfirmed_records(poll):
@@ -78,6 +80,26 @@ def _is_down_during_rebuild(poll: Poll, machine: Machine) -> bool:
     """
     for record in _unconfirmed_records(poll):
         if record.removal_started_at and machine.name not in (record.removed_machine_name, record.successor_name):
+            return True
+    return False
+
+
+def _was_down_at_unseen_creation(poll: Poll, machine: Machine) -> bool:
+    """Return whether a pool without a stored roster got a Machine while this one was down, before the run began.
+
+    Without a roster, a removal leaves no trace but its successor, which cannot be told from a scale-up. A pool in
+    which no machine has ever been Ready is taken to be new.
+    """
+    down_since = machine.ready_since
+    if down_since is None or is_ready(machine):
+        return False
+    earliest = max(down_since, machine.created_at + SAME_AGE_TOLERANCE)
+    run_started_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    rosters = gate_of(poll.snapshot).records.roster_by_pool
+    for group in group_machines_by_pool(poll):
+        has_served = any(other.name not in never_ready_workers(poll) for other in group.machines)
+        has_grown = any(earliest < other.created_at < run_started_at for other in group.machines)
+        if group.pool_key not in rosters and has_served and has_grown:
             return True
     return False
 
