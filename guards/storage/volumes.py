@@ -5,7 +5,7 @@
 
 from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
@@ -42,6 +42,9 @@ Longhorn, Mayastor and HwameiStor copy them into the attributes of a volume. LIN
 _MAYASTOR = "io.openebs.csi-mayastor"
 
 _UNBOUND_PHASES = ("Available", "Released", "Failed")
+_FIRST_PHASE_DELAY = timedelta(minutes=5)
+"""A new volume becomes Available within this time of its creation."""
+_STATIC_PROVISIONER = "local-volume-provisioner"  # it offers empty disks as volumes, before any claim exists
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,10 +78,10 @@ class Volume:
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
     is_retained: bool = False
-    """Whether it names a claim to which it is not bound, and its reclaim policy keeps any data on purpose.
+    """Whether it is not bound, but names a claim or has had one, and its reclaim policy keeps any data on purpose.
 
-    Such a volume is Released or Failed, or Available and pre-bound. A pre-bound one may be new and empty, but it looks
-    just like a Released one that somebody is binding to a new claim.
+    Such a volume is Released or Failed, or it is Available and either pre-bound or stripped of its `claimRef`.
+    A pre-bound one may be new and empty, but it looks just like a Released one that somebody is binding to a new claim.
     """
     created_at: datetime | None = None
 
@@ -140,9 +143,21 @@ def read_volume(manifest: Object) -> Volume:
         node_affinity_terms=tuple(map(parse_affinity_term, terms)),
         storage_class=get_str(manifest, "spec", "storageClassName"),
         source=_parse_source(manifest),
-        is_retained=bool(claim) and phase in _UNBOUND_PHASES and keeps_data,
+        is_retained=keeps_data and phase in _UNBOUND_PHASES and (bool(claim) or _has_had_a_claim(manifest)),
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
     )
+
+
+def _has_had_a_claim(volume: Object) -> bool:
+    """Return whether a volume without a `claimRef` shows that it once had one, unlike a spare that was never used."""
+    provisioner = get_annotation(volume, "pv.kubernetes.io/provisioned-by")
+    was_made_for_a_claim = provisioner is not None and not provisioner.startswith(_STATIC_PROVISIONER)
+    was_bound = get_annotation(volume, "pv.kubernetes.io/bound-by-controller") is not None
+
+    created_at = get_time(volume, "metadata", "creationTimestamp")
+    changed_at = get_time(volume, "status", "lastPhaseTransitionTime")
+    had_another_phase = bool(created_at and changed_at and changed_at - created_at > _FIRST_PHASE_DELAY)
+    return was_made_for_a_claim or was_bound or had_another_phase
 
 
 def _parse_claim_reference(volume: Object) -> str:

@@ -41,7 +41,8 @@ def describe_question(question: StorageQuestion) -> str:
     example = _format_claim(question.volumes[0])
     subject = f"the volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_retained:
-        subject = f"the unbound volumes of {_describe_selector(question.selector)}, such as the one for {example},"
+        example = f"the one for {example}" if question.volumes[0].volume.claim_key else example
+        subject = f"the unbound volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_count_unknown:
         cause = "no StorageClass from the time of their creation gives the number"
         return f"{subject} may have one replica, which the check cannot guard: {cause}"
@@ -99,7 +100,8 @@ def describe_local_volume(bound: BoundVolume, node: str) -> str:
     place = "is tied to" if bound.can_be_external else "is on a disk of"
     subject = f"claim {bound.volume.claim_key}"
     if bound.volume.is_retained:
-        subject = f"the unbound volume {bound.volume.name}, which is retained for {subject},"
+        state = f"is retained for {subject}" if bound.volume.claim_key else "has had a claim"
+        subject = f"the unbound volume {bound.volume.name}, which {state},"
     return f"{subject} {place} Node {node}, and no storage entry covers it"
 
 

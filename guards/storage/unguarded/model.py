@@ -30,6 +30,8 @@ class BoundVolume:
     @property
     def key(self) -> str:
         """The name by which it is waived. The waiver for a superseded volume must not give up the new claim."""
+        if not self.volume.claim_key:
+            return self.volume.name
         return f"{self.volume.claim_key}/{self.volume.name}" if self.is_superseded else self.volume.claim_key
 
     @property

@@ -157,6 +157,48 @@ def test_pre_bound_volume_may_have_data_but_is_not_called_released(world, state)
     assert "deleted" not in text
 
 
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
+
+
+def offer(world, annotations, available_since="00:00:02", policy="Retain", spec=None):
+    """Add an Available volume without a `claimRef`, which was created at midnight."""
+    volume = release(world, "photos", spec or LOCAL_PATH | on("node-w-1"), policy, phase="Available")
+    del volume["spec"]["claimRef"]
+    volume["metadata"] |= {"annotations": annotations, "creationTimestamp": "2026-01-01T00:00:00Z"}
+    if available_since:
+        volume["status"]["lastPhaseTransitionTime"] = f"2026-01-01T{available_since}Z"
+
+
+@pytest.mark.parametrize(
+    ("spec", "state"), [(None, ALL), (None, {}), (LOCAL_PATH, ALL)], ids=["allVolumes", "localVolumes", "unknown Node"]
+)
+@pytest.mark.parametrize(
+    ("annotations", "available_since"),
+    [({PROVISIONED_BY: "topolvm.io"}, ""), ({"pv.kubernetes.io/bound-by-controller": "yes"}, ""), ({}, "09:00:00")],
+    ids=["provisioned", "bound by the controller", "Available only later"],
+)
+def test_retained_volume_still_holds_after_its_claim_ref_is_removed(world, annotations, available_since, spec, state):
+    offer(world, annotations, available_since, spec=spec)
+    text = advice(**state)
+    assert "kubectl delete persistentvolume old-photos" in text
+    assert waits(waive=last_waiver(text), **state) == []
+
+
+@pytest.mark.parametrize(
+    ("annotations", "available_since", "policy"),
+    [
+        ({}, "00:00:02", "Retain"),
+        ({}, "", "Retain"),
+        ({PROVISIONED_BY: "local-volume-provisioner-node-w-1"}, "00:00:02", "Retain"),
+        ({PROVISIONED_BY: "topolvm.io"}, "09:00:00", "Delete"),
+    ],
+    ids=["spare", "spare without a time", "discovered disk", "not retained"],
+)
+def test_volume_without_a_claim_holds_nothing_if_it_is_unused_or_not_kept(world, annotations, available_since, policy):
+    offer(world, annotations, available_since, policy)
+    assert waits(**ALL) == []
+
+
 @pytest.mark.parametrize(
     ("source", "policy"),
     [
