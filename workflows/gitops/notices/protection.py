@@ -24,6 +24,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.gate.machines.accounting import gate_of, is_gate_open
 from guards.core.model import Pool, Snapshot
+from guards.core.permits import Gate
 from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.kube.fields import get_annotation, get_label
@@ -147,9 +148,10 @@ def _with_live_pool(snapshot: Snapshot, reduction: PoolReduction) -> PoolReducti
 
 
 def _is_protection_lifted(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has an override without an expiry. No other override lifts the protection."""
-    gate = gate_of(snapshot)
-    permanent = tuple(override for override in gate.overrides if override.expires_at is None)
+    """Return whether the pool has an override that lasts until it is removed. No other lifts the protection."""
+    gate = snapshot.gate or Gate()
+    lasting = [override for override in gate.overrides if override.expires_at is None or override.lasts_until_removed]
+    permanent = tuple(replace(override, expires_at=None) for override in lasting)
     return is_gate_open(replace(snapshot, gate=replace(gate, overrides=permanent)), pool)
 
 

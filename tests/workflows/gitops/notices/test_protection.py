@@ -1,6 +1,7 @@
 """`plan` reports the removals that `protect: true` rejects."""
 
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -109,3 +110,18 @@ def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_i
     )
     found = protection.with_live_protection_notices(snapshot, [removal], ())
     assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("hours_left", [2, -1])
+@pytest.mark.parametrize("lasts_until_removed", [True, False])
+def test_plan_promises_no_rejection_under_an_expiring_override_that_admits_a_deletion(
+    hours_left: int, lasts_until_removed: bool
+) -> None:
+    snapshot = reader(Person(cluster="homelab", workers={"web": 4}, enforce=True)).poll().poll.snapshot
+    pool = snapshot.pools[-1]
+    expiry = snapshot.server_time + timedelta(hours=hours_left)
+    opened = Override(pool.kind, pool.name, "alice", "test", expires_at=expiry, lasts_until_removed=lasts_until_removed)
+    snapshot = replace(snapshot, gate=Gate(overrides=(opened,), raw_object=permit()))
+    removal = PoolReduction(pool.kind, pool.name, pool.scope, None, 0, "", True)
+    assert bool(protection.with_live_protection_notices(snapshot, [removal], ())) is not lasts_until_removed
