@@ -189,7 +189,7 @@ last-copy:
 local-volume:
   means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers.
   do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
-    machine.**
+    machine.** A volume without a claim is waived by its own name.
 minor-skip:
   means: The control plane would skip a minor version of Kubernetes.
   do: Commit and roll out one minor version at a time.

@@ -58,7 +58,8 @@ class SiteKeys(ConfigSection):
     protect: Protect = "strict"
     """Reject the deletion of a Cluster, of its Namespace or of a pool that has machines, and a scale-down that exceeds
     the unavailability budget. Hold the scale-down of a pool with a soak, a check, a hook per machine or `localVolumes`
-    until a run permits it. `false` turns all that off. See docs/gitops.md.
+    until a run permits it. Reject a new `NoExecute` taint for the existing Nodes of a pool. `false` turns all that off.
+    See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, by which the gate and `protect` recognize it.

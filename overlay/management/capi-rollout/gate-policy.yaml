@@ -461,6 +461,20 @@ spec:
         .filter(e, !object.?spec.?topology.?workers.?machineDeployments.orValue([]).exists(kept, kept.name == e.name))
         .filter(e, e.?replicas.orValue(1) > 0 || !variables.settled)
         .filter(e, !(('workers/' + variables.cluster + '-' + e.name) in variables.openNames))
+  - name: oldTaints
+    expression: |-
+      oldObject.?spec.?template.?spec.?taints.orValue(
+        oldObject.?spec.?machineTemplate.?spec.?taints.orValue(oldObject.?spec.?machineTemplate.?taints.orValue([])))
+  - name: newTaints
+    expression: |-
+      object.?spec.?template.?spec.?taints.orValue(
+        object.?spec.?machineTemplate.?spec.?taints.orValue(object.?spec.?machineTemplate.?taints.orValue([])))
+  - name: evicting
+    expression: |-
+      // The NoExecute taints that Cluster API would add to the existing Nodes. A toleration can depend on the value.
+      variables.newTaints.filter(t, t.effect == 'NoExecute' && t.propagation == 'Always'
+        && !variables.oldTaints.exists(old, old.key == t.key && old.?value.orValue('') == t.?value.orValue('')
+          && old.effect == t.effect && old.propagation == t.propagation))
   - name: teardown
     expression: |-
       // Cluster API and Kubernetes delete what a deleted owner leaves.
@@ -497,6 +511,11 @@ spec:
       // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
       request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0
     messageExpression: "'protected by capi-rollout: removing ' + string(variables.dropped[0].name) + ' from the topology of Cluster ' + string(variables.cluster) + ' deletes all its machines at once. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool $(kubectl -n default get machinedeployments.cluster.x-k8s.io -l cluster.x-k8s.io/cluster-name=' + string(variables.cluster) + ',topology.cluster.x-k8s.io/deployment-name=' + string(variables.dropped[0].name) + ' -o name | cut -d/ -f2) --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // No new taint evicts the pods of all the pool's Nodes at once.
+      request.operation != 'UPDATE' || size(variables.evicting) == 0 || variables.machines < 1 || variables.open
+    messageExpression: "'protected by capi-rollout: the NoExecute taint ' + string(variables.evicting[0].key) + ' evicts the pods of all Nodes of ' + string(variables.pools[0].split('/')[1]) + ' at once. Set its propagation to OnInitialization, so that only new Nodes get it. An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: "request.kind.kind != 'RolloutPermit' || object.?status.?message.orValue('') != 'capi-rollout protection probe'"
     message: capi-rollout protection probe rejected.

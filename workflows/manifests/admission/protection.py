@@ -4,6 +4,8 @@ For example, with a budget of one, a pool of five machines may be scaled to four
 the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`. `protect: strict` has its own
 limit for the pools whose scale-down it holds.
 
+The main policy also rejects a new taint that would evict the pods of all of a pool's Nodes at once.
+
 There are two policies. The main one selects a cluster's objects by label. The scale subresource needs its own, because
 a Scale object has no labels. Both read the budget and the exempt pools from the RolloutPermit's metadata.
 
@@ -110,6 +112,20 @@ variables.entries
   .filter(e, !(('{Scope.WORKERS}/' + variables.cluster + '-' + e.name) in variables.openNames))""",
 }
 
+# A pool's taints are in one of three places: that of a MachineDeployment, or of a control plane at v1beta2 or v1beta1.
+_TAINTS = """\
+{pool}.?spec.?template.?spec.?taints.orValue(
+  {pool}.?spec.?machineTemplate.?spec.?taints.orValue({pool}.?spec.?machineTemplate.?taints.orValue([])))"""
+_TAINT_VARIABLES = {
+    "oldTaints": _TAINTS.format(pool="oldObject"),
+    "newTaints": _TAINTS.format(pool="object"),
+    "evicting": """\
+// The NoExecute taints that Cluster API would add to the existing Nodes. A toleration can depend on the value.
+variables.newTaints.filter(t, t.effect == 'NoExecute' && t.propagation == 'Always'
+  && !variables.oldTaints.exists(old, old.key == t.key && old.?value.orValue('') == t.?value.orValue('')
+    && old.effect == t.effect && old.propagation == t.propagation))""",
+}
+
 # A request is admitted only if each of these rules is true.
 _SCALE_DOWN_RULE = """\
 // A scale-down removes no more machines than the budget allows.
@@ -126,6 +142,10 @@ request.operation != 'DELETE' || variables.machines == 0 || variables.open || va
 _TOPOLOGY_RULE = """\
 // The topology controller deletes with the identity that tears a Cluster down, so it is stopped at the Cluster.
 request.kind.kind != 'Cluster' || variables.clusterOpen || size(variables.dropped) == 0"""
+# The write to the pool is rejected, and not that to its Machines, at which the kubeadm provider would stop reconciling.
+_TAINT_RULE = """\
+// No new taint evicts the pods of all the pool's Nodes at once.
+request.operation != 'UPDATE' || size(variables.evicting) == 0 || variables.machines < 1 || variables.open"""
 _REJECT_PROBE = {
     "expression": (
         f"request.kind.kind != '{ROLLOUT_PERMIT.name}' || object.?status.?message.orValue('') != '{PROBE_MESSAGE}'"
@@ -195,11 +215,12 @@ def policy_spec(
         *_scale_down_validations(run_namespace, namespace, holds_scale_downs=holds_scale_downs),
         _deletion_validation(run_namespace, namespace),
         _topology_validation(run_namespace, namespace),
+        _taint_validation(run_namespace, namespace),
         _REJECT_PROBE,
     ]
 
     constraints = policy.match_constraints(namespace, clusters) | {"resourceRules": rules}
-    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | {"teardown": _teardown_condition(core_user)}
+    variables = _POOL_VARIABLES | _TOPOLOGY_VARIABLES | _TAINT_VARIABLES | {"teardown": _teardown_condition(core_user)}
     if holds_scale_downs:
         variables |= _STRICT_VARIABLES
     return _assemble_spec(constraints, _NOT_DELETING, variables, validations)
@@ -278,6 +299,14 @@ def _topology_validation(run_namespace: str, namespace: str) -> Manifest:
     topology_pool = deployment_name_lookup(namespace, _CLUSTER_TEXT, entry)
     cause = f"removing {entry} from the topology of Cluster {_CLUSTER_TEXT} deletes all its machines at once"
     return _validation(_TOPOLOGY_RULE, cause, run_namespace, namespace, pool=topology_pool)
+
+
+def _taint_validation(run_namespace: str, namespace: str) -> Manifest:
+    cause = (
+        f"the NoExecute taint {_embed('variables.evicting[0].key')} evicts the pods of all Nodes of {_POOL_TEXT} "
+        "at once. Set its propagation to OnInitialization, so that only new Nodes get it"
+    )
+    return _validation(_TAINT_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)
 
 
 def _validation(expression: str, cause: str, run_namespace: str, namespace: str, pool: str) -> Manifest:

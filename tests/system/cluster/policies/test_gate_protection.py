@@ -265,6 +265,39 @@ def test_protection_policy_admits_pool_deletions_and_scale_downs_that_are_safe_o
     assert answer.code in (200, 202), answer.message
 
 
+def tainted(place: str, **changes: str) -> Object:
+    """Return a patch that puts one taint below these fields of a pool's spec."""
+    patch: Object = {"taints": [{"key": "dedicated", "effect": "NoExecute", "propagation": "Always"} | changes]}
+    for name in reversed(["spec", *place.split(".")]):
+        patch = {name: patch}
+    return patch
+
+
+TAINTS = {
+    "workers": (Case(WORKERS, tainted("template.spec")), True),
+    "older API": (Case(WORKERS, tainted("template.spec"), version="v1beta1"), True),
+    "as the topology controller": (Case(WORKERS, tainted("template.spec"), user=CORE), True),
+    "kubeadm": (Case(KUBEADM, tainted("machineTemplate.spec")), True),
+    "kubeadm, older API": (Case(KUBEADM, tainted("machineTemplate"), version="v1beta1"), True),
+    "only new Nodes": (Case(WORKERS, tainted("template.spec", propagation="OnInitialization")), False),
+    "no eviction": (Case(WORKERS, tainted("template.spec", effect="NoSchedule")), False),
+    "empty pool": (Case(EMPTY, tainted("template.spec")), False),
+    "exempt pool": (Case(CLOUD, tainted("template.spec")), False),
+    "open pool": (Case(WORKERS, tainted("template.spec"), OPEN_UNTIL_REMOVED), False),
+}
+
+
+@pytest.mark.parametrize("name", TAINTS)
+def test_taint_that_would_evict_the_pods_of_a_whole_pool_is_rejected(gate: Gate, name: str) -> None:
+    case, is_rejected = TAINTS[name]
+    answer = case.play(gate)
+    if is_rejected:
+        assert answer.code == 403, answer.message
+        assert "protected by capi-rollout: the NoExecute taint dedicated" in answer.message
+    else:  # Cluster API's webhook comes after the policy, and refuses all taints without its feature gate
+        assert answer.code == 200 or "admission webhook" in answer.message, answer.message
+
+
 @pytest.mark.deep
 @pytest.mark.parametrize("name", CLAUSES)
 def test_disabling_any_cel_clause_of_the_protection_policy_changes_whether_a_request_is_admitted(
