@@ -128,7 +128,8 @@ def site(name: str) -> dict[str, object]:
     Its Workflows run in the cluster's own namespace.
     """
     infrastructure = {"version": "v1beta2", "machines": "DevMachine", "templates": "DevMachineTemplate"}
-    return yaml.safe_load(SITE.read_text()) | {
+    shared: dict[str, object] = yaml.safe_load(SITE.read_text())
+    return shared | {
         "image": {"tag": __version__},
         "controlPlaneProvider": "kubeadm",
         "argo": {"namespace": name},
