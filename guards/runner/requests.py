@@ -17,6 +17,7 @@ from guards.core.request_record import (
     Origin,
     RequestRecord,
     is_request_of_run,
+    predates_stop,
     with_ending,
     with_stop,
 )
@@ -40,6 +41,7 @@ from guards.kube.argo.backstop import (
     read_submission,
 )
 from guards.kube.argo.nodes import count_attempts
+from guards.kube.argo.queued_runs import find_last_termination
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.stops import is_retried, is_shut_down, read_end_of_wait, read_stop_time
@@ -75,6 +77,10 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
     backstop_created_at = None
     if submission.origin is Origin.TRIGGER:
         backstop_created_at = read_backstop_creation_time(cluster, parameters.workflow_namespace)
+    # A run that is terminated before its first pod starts cannot record that stop for the runs that wait behind it.
+    terminated_at = (
+        find_last_termination(cluster, parameters) if read_end_of_wait(workflow, _server_time(clock)) else None
+    )
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
@@ -84,6 +90,8 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
         if is_retried(workflow, record):
             result = refuse_retried_run(poll)
             return record
+        if terminated_at and terminated_at >= submission.created_at and not predates_stop(record, terminated_at):
+            record = with_stop(record, terminated_at)
         result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
         result = result or refuse_run_from_before_stop(poll, record, submission, submitter_created_at)
         if record.stopped_at and record.stopped_at > now + _MAX_CLOCK_ERROR:

@@ -1,9 +1,12 @@
-"""Read which runs people have queued behind a Cluster's active run."""
+"""Read which runs people have queued behind a Cluster's active run, and whether they have ended one ahead of it."""
+
+from datetime import datetime
 
 from guards.core.observations import QueuedRun
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.backstop import read_origin
 from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.stops import read_termination_time
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
@@ -12,12 +15,23 @@ from guards.shared.naming import KEY_PREFIX
 
 def list_queued_runs(cluster: ManagementCluster, parameters: Parameters) -> tuple[QueuedRun, ...]:
     """Return the runs of people that wait for this run's mutex, and will then roll out. Raises KubeError."""
-    selector = (
-        f"{KEY_PREFIX}cluster={parameters.cluster_name},{KEY_PREFIX}namespace={parameters.cluster_namespace},"
-        "workflows.argoproj.io/phase=Pending"
-    )
-    runs = cluster.list(WORKFLOW, parameters.workflow_namespace, selector, _parse_queued_run)
+    runs = cluster.list(WORKFLOW, parameters.workflow_namespace, _selector(parameters, "Pending"), _parse_queued_run)
     return tuple(run for run in runs if run and run.name != parameters.workflow_name)
+
+
+def find_last_termination(cluster: ManagementCluster, parameters: Parameters) -> datetime | None:
+    """Return when a person last ended a run of the Cluster that had its turn, even if no pod of it had started."""
+    times = cluster.list(
+        WORKFLOW, parameters.workflow_namespace, _selector(parameters, "Failed"), read_termination_time
+    )
+    return max(filter(None, times), default=None)
+
+
+def _selector(parameters: Parameters, phase: str) -> str:
+    return (
+        f"{KEY_PREFIX}cluster={parameters.cluster_name},{KEY_PREFIX}namespace={parameters.cluster_namespace},"
+        f"workflows.argoproj.io/phase={phase}"
+    )
 
 
 def _parse_queued_run(workflow: Object) -> QueuedRun | None:

@@ -35,6 +35,15 @@ def read_stop_time(workflow: Object, *, default: datetime) -> datetime | None:
     return max(times, default=None)
 
 
+def read_termination_time(workflow: Object) -> datetime | None:
+    """Return when a person ended a run that had got the mutex. Taking one out of the queue is no stop."""
+    ended_at = get_time(workflow, "status", "finishedAt")
+    if ended_at is None or not is_shut_down(workflow):
+        return None
+    has_begun = any(iter_template_nodes(nodes_by_id(workflow), "preflight", "Pod"))
+    return (field_changed_at(workflow, "spec", "shutdown") or ended_at) if has_begun else None
+
+
 def read_start_time(workflow: Object) -> datetime | None:
     """Return when the run got the cluster's mutex, or was last retried."""
     return get_time(workflow, "status", "startedAt")

@@ -86,6 +86,32 @@ def test_a_stop_dates_from_the_button_and_not_from_the_end_of_the_run(install, s
     later.succeeded()
 
 
+@pytest.mark.parametrize("queued", ["submit", "commit"])
+def test_terminate_before_the_first_pod_starts_holds_the_queued_run(install, queued):
+    site = install()
+    site.can_pull = False
+    site.push("cp")
+    site.live(60)
+    site.submit() if queued == "submit" else site.push("cp")
+    site.live(60)
+    site.can_pull = True
+    site.active.terminate()
+    site.live(HOUR)
+    site.runs[-1].refused("stopped")
+    assert not site.removed
+    type_in(site, advised_submit(site.runs[-1]))
+    settle(site).succeeded()
+
+
+def test_terminate_of_a_queued_run_does_not_hold_the_next_in_the_queue(install):
+    site, _ = in_the_first_worker(install)
+    removed, last = site.submit(), site.submit()
+    site.live(10)
+    removed.terminate()
+    settle(site)
+    last.succeeded()
+
+
 def test_a_second_stop_overtakes_the_submit_that_followed_the_first(install):
     site, run = in_the_first_worker(install)
     site.stop("--after-machine")
