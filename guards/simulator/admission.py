@@ -277,6 +277,8 @@ def _may_have_last_copy(status: Object, machine: MachineRecord) -> bool:
     records = list(status.get("replacements", {}).values())
     if _was_never_ready(machine, [record for record in records if record.get("successor") == machine.name]):
         return False
+    if status.get("lastCopies"):
+        return True
 
     failed_at = machine.conditions["OwnerRemediated"].last_transition_at
     for permit in _unrevoked_permits(status):

@@ -3,6 +3,7 @@
 from random import Random
 
 from guards.simulator import faults
+from guards.simulator.controllers.health_checks import add_health_check
 from tests.rollouts.unattended.argo import LOST_PODS
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.news_judge import JudgedInstallation
@@ -18,6 +19,10 @@ STOPS_AT_RISK = ("stop_with_a_queue", "terminate_and_retry")
 BESIDE_A_SCALING = (
     "scaling", "lost_pod", "replay", "restore", "rotation", "product_upgrade", "provider_upgrade", "refused_submit",
     "repair", "revert", "worker_commit_during_a_run",
+)  # fmt: skip
+BESIDE_A_HELD_WORKER = (
+    "stop_command", "stop_after_machine", *STOPS_AT_RISK, "argo_retry", "control_plane_scaling", "revert", "lost_pod",
+    "submit", "submit_one_scope", "repair", "new_control_plane", "restore", "provider_upgrade",
 )  # fmt: skip
 NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
@@ -55,6 +60,21 @@ class Sequence:
             for _ in range(2)
             for name in ("worker_commit", self.pick(BESIDE_A_SCALING), "control_plane_scaling")
         )
+
+    def play_under_a_health_check(self) -> None:
+        """Let a worker die during another machine's replacement. Whatever follows, no health check may delete it."""
+        names = ["death_during_a_replacement", *(self.pick(BESIDE_A_HELD_WORKER) for _ in range(3))]
+        self._play(getattr(Sequence, name) for name in names)
+
+    def death_during_a_replacement(self) -> None:
+        site = self.site
+        add_health_check(site, "w", {"cluster.x-k8s.io/deployment-name": "w"}, 120)
+        pool, removals, successor, victim = self.pick((("cp", 1, "cp-4", "w-1"), ("w", 2, "w-4", "w-3")))
+        site.plan(successor, provision=300)
+        site.push(pool)
+        site.submit()
+        site.until_removed(removals)
+        site.fail(victim)
 
     def play(self, length: int = 6) -> None:
         self._play(self.pick(EVENTS) for _ in range(length))

@@ -96,6 +96,20 @@ def test_worker_is_kept_after_the_replacement_has_closed(install):
     assert any("[held-worker]" in page for page in pages(site))
 
 
+def test_second_worker_that_dies_beside_a_held_one_is_kept_until_a_person_deletes_it(install):
+    site = with_dead_successor(install, maxConcurrentUnavailable="2")
+    site.live(HOUR)
+    faults.cut_power(site, "w-5")
+    site.live(HOUR)
+    assert is_kept(site, "w-5")
+    assert site.advised(DELETE.replace("w-4", "w-5"))
+
+    recover(site, "w-4")
+    follow(site, remedy_with(site, DELETE.replace("w-4", "w-5")))
+    site.live(HOUR)
+    finish(site)
+
+
 def test_rollout_finishes_once_the_worker_is_back(install):
     site = with_dead_successor(install)
     site.live(HOUR)

@@ -7,7 +7,13 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.m
 
 @pytest.mark.parametrize(
     "play",
-    [Sequence.play, Sequence.play_with_waiting_workers, Sequence.play_after_a_stop, Sequence.play_against_a_stop],
+    [
+        Sequence.play,
+        Sequence.play_with_waiting_workers,
+        Sequence.play_after_a_stop,
+        Sequence.play_against_a_stop,
+        Sequence.play_under_a_health_check,
+    ],
 )
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):

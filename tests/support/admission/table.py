@@ -387,6 +387,7 @@ _add(
         "permit in time, without a record": Case(DEAD, Delete(), permit("Machine", uid="other", expiresAt=LATER)),
         "checked, but the successor is down": Case(DEAD, Delete(), _replacing(checked=True)),
         "last copy": Case(DEAD, Delete(), LAST_COPY),
+        "another worker has a last copy": Case(DEAD, Delete(), {"lastCopies": ["other"]}),
         "last copy that has lost its nodeRef": Case(NO_NODE, Delete(), {"lastCopies": ["no-node"]}),
         "successor that was Ready": Case(DEAD, Delete(), _replacing(successor="dead", wasReady=True)),
         "successor that no run saw Ready": Case(DEAD, Delete(), _replacing(successor="dead", nodeChangedAt=BEFORE)),
@@ -407,7 +408,7 @@ _add(
     ADMITTED,
     {
         "no rollout": Case(DEAD, Delete()),
-        "another worker has a last copy": Case(DEAD, Delete(), {"lastCopies": ["other"]}),
+        "never Ready, beside a last copy": Case(UNBORN, Delete(), {"lastCopies": ["other"]}),
         "revoked permit": Case(DEAD, Delete(), permit("Machine", uid="other", revokedAt=THEN)),
         "permit that expired before the failure": Case(DEAD, Delete(), permit("Machine", uid="other", expiresAt=THEN)),
         "only workloads are awaited": Case(DEAD, Delete(), _replacing(checked=True, availableAt=THEN)),

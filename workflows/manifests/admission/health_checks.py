@@ -40,8 +40,10 @@ params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (!has(p.expir
   .exists(c, c.type == 'OwnerRemediated' && timestamp(c.lastTransitionTime) <= timestamp(p.expiresAt))))""",
         "mayHaveLastCopy": """\
 // A run has listed the worker, or another machine's copies may be missing. They are back once a record is checked.
+// Those of a listed worker may be missing too.
 oldObject.metadata.name in params.?status.?lastCopies.orValue([])
-|| !variables.neverReady && (variables.hasPendingPermit || variables.records.exists(name,
+|| !variables.neverReady && (variables.hasPendingPermit || size(params.?status.?lastCopies.orValue([])) > 0
+|| variables.records.exists(name,
   !(variables.records[name].?checked.orValue(false) && has(variables.records[name].availableAt))))""",
         "isReleased": f"""\
 // The worker's pool is exempt, or it or the cluster has an override or has been released.

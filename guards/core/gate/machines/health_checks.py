@@ -1,7 +1,8 @@
 """Decide what the RolloutPermit tells the admission policy about the workers that a MachineHealthCheck may delete.
 
-The policy holds such a deletion while a replacement is open, and for a worker that may hold a last copy. It cannot read
-the Lease, so a run copies those workers' names to the RolloutPermit, in the same write as the records.
+The policy holds such a deletion while a replacement is open, or a worker may hold a last copy: a second one that
+fails is down together with it. The policy cannot read the Lease, so a run copies those workers' names to the
+RolloutPermit, in the same write as the records.
 
 Nor can it see that a hold has lost its purpose, because a pool is being deleted or the cluster has recovered since the
 last run. A *release* says so. It leaves the records and the names as they are, and a run's next write replaces it.
@@ -42,11 +43,7 @@ def deleting_targets(poll: Poll) -> frozenset[str]:
 
 def holds_any_worker(records: ReplacementRecords) -> bool:
     """Return whether these records hold a MachineHealthCheck, unless there is a release."""
-    return bool(records.last_copy_names) or _may_lack_copies(records)
-
-
-def _may_lack_copies(records: ReplacementRecords) -> bool:
-    return not all(record.awaits_only_workloads for record in records.replacements)
+    return bool(records.last_copy_names) or not all(record.awaits_only_workloads for record in records.replacements)
 
 
 def are_workers_at_rest(poll: Poll) -> bool:
@@ -78,7 +75,6 @@ def held_workers(poll: Poll) -> list[Machine]:
             if is_available(worker) or worker.outdated_reasons or worker.maintenance_annotations:
                 continue
             is_checked = worker.is_remediation_due or worker.name in selected_names
-            is_exposed = _may_lack_copies(records) and not holds_no_data(poll, worker)
-            if is_checked and (is_exposed or worker.name in records.last_copy_names):
+            if is_checked and (worker.name in records.last_copy_names or not holds_no_data(poll, worker)):
                 held.append(worker)
     return held

@@ -3,7 +3,8 @@
 Replicated storage survives the loss of one machine. But some data may exist only on a machine's disks if:
 
 1. It is down together with another machine that has data.
-2. It is down while the copies of a wiped machine may still be rebuilding.
+2. It is down while the copies of a wiped machine may still be rebuilding. For a worker, a stale heartbeat shows that
+   too, because the replacement can close before Cluster API reports the failure.
 3. It was down during such a rebuild, and returned just before this run began.
 4. It was down when a Machine was created that no run has recorded, and that may be the successor of a wiped one.
 
@@ -33,6 +34,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_available, is_ready, is_state_unknown, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
+from guards.parameters import Scope
 from guards.shared.storage import Disks, parse_storage
 from guards.shared.values import Ready
 
@@ -56,11 +58,22 @@ def _compute_last_copies(poll: Poll) -> frozenset[str]:
         if len(down) > 1 or _is_down_during_rebuild(poll, machine) or _was_down_at_unseen_creation(poll, machine):
             names.add(machine.name)
 
+    names.update(worker.name for worker in _silent_workers(poll) if _is_down_during_rebuild(poll, worker))
+
     for record in _unconfirmed_records(poll):
         for machine in poll.snapshot.machines:
             if _returned_just_before_run(poll, machine, record):
                 names.add(machine.name)
     return frozenset(names)
+
+
+def _silent_workers(poll: Poll) -> list[Machine]:
+    """Return the workers that Cluster API reports as available, although their kubelets have stopped renewing."""
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats is None:
+        return []
+    workers = filter(is_available, poll.snapshot.machines_in_scope(Scope.WORKERS))
+    return [worker for worker in workers if heartbeats.status_of(worker.node_name) is HeartbeatStatus.STALE]
 
 
 def _endangers_data(poll: Poll, machine: Machine) -> bool:

@@ -6,9 +6,11 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
+from guards.simulator.controllers.health_checks import add_health_check
 from tests.support.rollouts.harness import Cluster, W, pages
 from tests.support.rollouts.kubelets import Connected, lease
 from tests.support.rollouts.watched import WatchedRun
+from tests.support.simulator import permit_edits
 
 pytestmark = pytest.mark.thorough
 HOUR = 3600
@@ -186,3 +188,31 @@ def test_a_long_hold_frees_the_fleet_slot_and_pages_on_time(changed):
     run.succeeded()
     assert [each.rule for each in run.suspensions] == ["heartbeat"]
     assert len([each for each in pages(cluster) if "[heartbeat]" in each]) == 1
+
+
+def with_a_slow_last_successor() -> Connected:
+    """Return a cluster under a MachineHealthCheck, in which w-3 replaces w-1, and w-4 takes 100 s to replace w-2."""
+    cluster = Connected("w", workers={"w": 2})
+    cluster.plan("w-4", provision=100)
+    add_health_check(cluster, "w", {"cluster.x-k8s.io/deployment-name": "w"}, 120)
+    return cluster
+
+
+def test_a_worker_that_dies_just_before_a_replacement_closes_is_kept_from_its_health_check():
+    undisturbed = with_a_slow_last_successor()
+    undisturbed.run(scope="workers").succeeded()
+    cluster = with_a_slow_last_successor()
+    ready_for = (undisturbed.now() - undisturbed.machine("w-4").conditions["Ready"].last_transition_at).total_seconds()
+    cluster.after(undisturbed.seconds - ready_for - 20 - cluster.seconds, faults.cut_power, cluster, "w-3")
+    cluster.run(HOUR, scope="workers")
+    cluster.advance(HOUR)
+    assert "replacements" not in permit_edits.status(cluster)
+    assert cluster.removed == ["w-1", "w-2"]
+
+
+def test_a_worker_that_was_only_silent_during_a_replacement_is_not_kept_afterwards():
+    cluster = with_a_slow_last_successor()
+    cluster.schedule_when(lambda: len(cluster.removed) == 2, lambda: cluster.mute.add("w-3"))
+    cluster.after(600, cluster.mute.clear)
+    cluster.run(scope="workers").succeeded()
+    assert "lastCopies" not in permit_edits.status(cluster)
