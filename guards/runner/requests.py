@@ -44,7 +44,7 @@ from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.queued_runs import find_last_termination
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.stops import is_retried, is_shut_down, read_end_of_wait, read_stop_time
+from guards.kube.argo.stops import is_retried, is_shut_down, read_end_of_wait, read_sequence_start, read_stop_time
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
@@ -71,7 +71,7 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
         return None
 
     submission = read_submission(workflow, parameters.tcp_generation)
-    submitter_created_at = None
+    submitter_created_at = read_sequence_start(workflow)
     if submission.origin is Origin.OWN_WORKFLOW:
         submitter_created_at = _read_submitter_creation_time(cluster, parameters, workflow)
     backstop_created_at = None

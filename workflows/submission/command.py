@@ -18,6 +18,7 @@ import typer
 
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.shared.naming import SEQUENCE_STARTED_AT
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
 from workflows.terminal.console import (
@@ -140,15 +141,22 @@ def _check_flags(
 
 @contextmanager
 def _submit(
-    options: ClusterOptions, target: Target, dry_run: DryRun = DryRun.NONE, watch: bool = False
+    options: ClusterOptions,
+    target: Target,
+    dry_run: DryRun = DryRun.NONE,
+    watch: bool = False,
+    sequence_started_at: str = "",
 ) -> Iterator[_Submission]:
     """Submit a run, and keep its connection open until the block ends."""
+    from guards.kube.argo.stops import read_sequence_start
     from workflows.submission import workflow as runs
     from workflows.submission.backend import select_argo_server
     from workflows.submission.preview import describe_new_run
 
     print_warnings(target.flag_warnings)
     body = runs.build_submission(target)
+    if sequence_started_at:
+        body["metadata"]["annotations"][SEQUENCE_STARTED_AT] = sequence_started_at
 
     if dry_run is DryRun.CLIENT:
         yield _Submission(target, body)
@@ -163,7 +171,7 @@ def _submit(
             yield _Submission(target, workflow, server)
     else:
         with options.connect() as client:
-            notes = describe_new_run(client, target)  # first, because the run's preflight soon ends the stop
+            notes = describe_new_run(client, target, read_sequence_start(body))  # first, because preflight ends a stop
             workflow = _create_workflow(client, target, body, dry_run)
             for note in notes:
                 print_message(note)
@@ -188,10 +196,12 @@ def _submit_all(options: ClusterOptions, output: OutputFormat, watch: bool, max_
     from workflows.submission import fleet
 
     failure_lines: list[str] = []  # those of the latest run, because the first failure ends the sequence
+    started_at = ""  # by the API server's clock, which also dates a stop
 
     def roll_out_cluster(cluster_run: fleet.ClusterRun) -> Result:
-        nonlocal failure_lines
-        with _submit(options, cluster_run.target, watch=watch) as submission:
+        nonlocal failure_lines, started_at
+        with _submit(options, cluster_run.target, watch=watch, sequence_started_at=started_at) as submission:
+            started_at = started_at or submission.workflow["metadata"].get("creationTimestamp", "")
             cluster_run.run_name = submission.workflow["metadata"]["name"]
             print_message(_creation_message(submission.workflow, DryRun.NONE))
             result, failure_lines = submission.wait(max_wait)

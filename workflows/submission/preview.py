@@ -5,7 +5,7 @@ only a limited number of machines. A large cluster can exceed either limit, so t
 the run's first poll.
 """
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.core.checkpoint import with_history
 from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
@@ -15,7 +15,7 @@ from guards.core.gate.machines.prediction import predict_removals
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, stopped_pools
+from guards.core.request_record import RequestRecord, predates_stop, stopped_pools
 from guards.core.requests.stops import has_lasting_effect, scope_released_by
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
@@ -36,7 +36,7 @@ from workflows.terminal.target import Target
 _MAX_NAMED_MACHINES = 10
 
 
-def describe_new_run(client: Client, target: Target) -> list[str]:
+def describe_new_run(client: Client, target: Target, sequence_started_at: datetime | None = None) -> list[str]:
     """Return what the run does to a stop, and a warning if it would outlast its deadline or outgrow its Workflow."""
     try:
         mode = read_template_mode(client, target.namespace, target.parameters)
@@ -51,10 +51,13 @@ def describe_new_run(client: Client, target: Target) -> list[str]:
     deadline = parameters.deadline or mode.run_timeout
     # The new run has used no time and replaced no machine yet.
     limits = [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]
-    return [*_describe_stop(client, target, poll, lease_state), *(f"warning: {finding}" for finding in limits)]
+    stop_lines = _describe_stop(client, target, poll, lease_state, sequence_started_at)
+    return [*stop_lines, *(f"warning: {finding}" for finding in limits)]
 
 
-def _describe_stop(client: Client, target: Target, poll: Poll, lease_state: LeaseState) -> list[str]:
+def _describe_stop(
+    client: Client, target: Target, poll: Poll, lease_state: LeaseState, sequence_started_at: datetime | None
+) -> list[str]:
     if not poll.parameters.enforce:
         return []
     parameters = poll.parameters.model_copy(update={"workflow_namespace": target.namespace})
@@ -63,6 +66,8 @@ def _describe_stop(client: Client, target: Target, poll: Poll, lease_state: Leas
         record = with_missed_ending(client, parameters, record, lease_state.last_run)
     except KubeError as error:
         return [f"warning: cannot tell whether this run ends a stop: {error}"]
+    if record.stop.scopes and sequence_started_at and predates_stop(record, sequence_started_at):
+        return ["warning: preflight will refuse this run, because the cluster was stopped after this command began."]
     return _describe_effect_on_stop(poll, record)
 
 

@@ -174,15 +174,15 @@ def refuse_run_from_before_stop(
 ) -> Result | None:
     """Refuse a person's run that was asked for before the latest stop, even if it is a repair or has nothing to do.
 
-    `submitter_created_at` is when the user's Workflow was started whose step has created the run. If that was before
-    the stop, nobody has asked for the rollout since: the Workflow has only reached this cluster's turn.
+    `submitter_created_at` is when the user's Workflow or `submit --all` was started that has created the run. If that
+    was before the stop, nobody has asked for the rollout since: it has only reached this cluster's turn.
     """
     if run.origin.is_automatic:
         return None
     if predates_stop(record, run.created_at):
         why = "the rollout was stopped after this run had been submitted"
     elif record.stop.scopes and submitter_created_at and predates_stop(record, submitter_created_at):
-        why = "the rollout was stopped after this run's Workflow had been started"
+        why = "the rollout was stopped after the Workflow or command that has submitted this run had been started"
     else:
         return None
     return _refused_result(poll, "stopped", why)

@@ -25,7 +25,7 @@ from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.nodes import FAILED_PHASES, list_executions, nodes_by_id, sort_by_start_time
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
 from guards.kube.argo.step_results import StepResult, read_steps
-from guards.kube.argo.stops import read_start_time
+from guards.kube.argo.stops import RESUBMITTED_LABEL, read_start_time
 from guards.kube.argo.suspensions import find_requested_approval
 from guards.kube.argo.synchronization import in_queue_since
 from guards.kube.errors import Malformed, NotFound, NotServed
@@ -57,7 +57,7 @@ _EXIT_CODE = re.compile(r"exit code (\d+)")
 
 _DELIBERATE_EXITS = (Exit.REFUSED, Exit.TIMED_OUT)  # with these, a step has itself decided to end the run
 
-_MANUAL_LABELS = ("workflows.argoproj.io/resubmitted-from-workflow", "workflows.argoproj.io/creator")
+_MANUAL_LABELS = (RESUBMITTED_LABEL, "workflows.argoproj.io/creator")
 """The labels that Argo adds when a person submits or resubmits a Workflow."""
 _INHERITED_PARAMETERS = frozenset(
     parameter.name for parameter in USER_PARAMETER_SPECS if parameter.name not in PER_RUN_PARAMETERS

@@ -9,11 +9,12 @@ from datetime import datetime, timedelta
 from guards.core.request_record import RequestRecord, is_request_of_run, predates_stop
 from guards.kube.argo.nodes import iter_template_nodes, nodes_by_id
 from guards.kube.argo.run_status import not_running_reason, stops_after_machine
-from guards.kube.fields import creation_time, field_changed_at, get_str, get_time
+from guards.kube.fields import creation_time, field_changed_at, get_label, get_str, get_time
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.shared.naming import STOP_AFTER_MACHINE
+from guards.shared.naming import SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
 
+RESUBMITTED_LABEL = "workflows.argoproj.io/resubmitted-from-workflow"
 _START_DELAY = timedelta(seconds=5)
 """The time within which Argo starts a run whose mutex is free."""
 
@@ -42,6 +43,13 @@ def read_termination_time(workflow: Object) -> datetime | None:
         return None
     has_begun = any(iter_template_nodes(nodes_by_id(workflow), "preflight", "Pod"))
     return (field_changed_at(workflow, "spec", "shutdown") or ended_at) if has_begun else None
+
+
+def read_sequence_start(workflow: Object) -> datetime | None:
+    """Return when the `submit --all` began that has reached this run. Resubmit copies that, but is a new request."""
+    if get_label(workflow, RESUBMITTED_LABEL):
+        return None
+    return get_time(workflow, "metadata", "annotations", SEQUENCE_STARTED_AT)
 
 
 def read_start_time(workflow: Object) -> datetime | None:

@@ -8,6 +8,7 @@ from guards.core.request_record import with_stop
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden
 from guards.kube.lease.requests import read_request_record, update_request_record
+from guards.shared.naming import SEQUENCE_STARTED_AT
 from guards.simulator import faults
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.unattended.installation import PASS, Installation
@@ -135,6 +136,24 @@ def test_a_queued_run_of_a_users_workflow_ends_no_stop(install):
     site.submit("workflow")
     run.stop()
     assert_stopped(site)
+
+
+@pytest.mark.parametrize("began_before_the_stop", [True, False])
+def test_submit_all_ends_only_a_stop_from_before_it_began(install, began_before_the_stop):
+    site = install()
+    site.push("w")
+    before = site.now()
+    site.stop()
+    site.live(60)
+    began_at = before if began_before_the_stop else site.now()
+    run = site.submit()
+    run.record.annotations[SEQUENCE_STARTED_AT] = f"{began_at:%FT%TZ}"
+    settle(site)
+    if began_before_the_stop:
+        run.refused("stopped")
+        assert not site.removed
+        site.resubmit(run)
+    settle(site).succeeded()
 
 
 class WithoutTheRightToEndRuns(Installation):

@@ -49,6 +49,22 @@ class TestSubmit:
         assert asked == ["POST", "GET"] * 3
         assert [each["metadata"]["labels"]["capi-rollout/scope"] for each in api.posts()] == ["workers"] * 3
 
+    @pytest.mark.thorough
+    def test_later_runs_of_submit_all_say_when_the_first_was_created(
+        self, on: Run, api: FakeApi, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        api.course, create = [DONE], api._create
+
+        def create_with_time(body: Any) -> Any:
+            created = create(body)
+            created["metadata"]["creationTimestamp"] = f"2026-01-0{len(api.posts())}T00:00:00Z"
+            return created
+
+        monkeypatch.setattr(api, "_create", create_with_time)
+        on("submit", "--all")
+        times = [each["metadata"]["annotations"].get("capi-rollout/sequence-started-at") for each in api.posts()]
+        assert times == [None, "2026-01-01T00:00:00Z", "2026-01-01T00:00:00Z"]
+
     def test_submit_all_stops_at_first_failed_run(self, on: Run, api: FakeApi) -> None:
         api.course = [DONE, REFUSED]
         result = on("submit", "--all", "-o", "json")
