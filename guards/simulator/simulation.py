@@ -295,6 +295,7 @@ class Simulation(World):
         rules: tuple[RbacRule, ...] = ()
         if namespace == self.namespace:
             rules += self._cluster_namespace_rules()
+            rules += (RbacRule(INFRA_GROUP, ("metalmachinetemplates",), ("get",)),)  # for the backstop and drills
         if namespace == RUN_NAMESPACE:
             rules += RUN_RULES
         return rules

@@ -25,7 +25,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
-from guards.kube.access import LEASE, ROLLOUT_PERMIT, Kind
+from guards.kube.access import LEASE, ROLLOUT_PERMIT, Kind, pluralize_kind
 from guards.kube.argo.applied import CONFIG_MAP
 from guards.kube.rbac import (
     BACKSTOP_RUN_RULES,
@@ -184,6 +184,7 @@ def _backstop_roles(site: Site, namespace: str) -> Iterator[BoundRole]:
 
     for name, clusters in _split_into_roles(BACKSTOP_NAME, site.clusters_in(namespace)):
         rules = backstop_rbac_rules(tuple(provider_kinds), _lease_names(clusters), _permit_names(site, clusters))
+        rules += _template_owner_rules(site, namespace)
         yield BoundRole(name, namespace, rules, service_account_names=(BACKSTOP_NAME,))
 
 
@@ -272,7 +273,17 @@ def _read_only_rules(site: Site, namespace: str, provider_kinds: tuple[Kind, ...
     """Return the rules for reading the Cluster API objects of a namespace."""
     machine_resources = _machine_resources(site, namespace)
     rules = cluster_rbac_rules(machine_resources, leases=(), providers=provider_kinds)
-    return select_read_only_rules(rules)
+    return (*select_read_only_rules(rules), *_template_owner_rules(site, namespace))
+
+
+def _template_owner_rules(site: Site, namespace: str) -> tuple[RbacRule, ...]:
+    """Return the rules with which an account without TalosConfigs tells whether the provider's conditions are stale."""
+    rules = []
+    for cluster in site.clusters_in(namespace):
+        if any(adapter.compares_origins for adapter in site.adapters_of(cluster)):
+            for provider in cluster.infrastructure:
+                rules.append(RbacRule(provider.group, (pluralize_kind(provider.templates),), verbs=("get",)))
+    return tuple(dict.fromkeys(rules))
 
 
 def _service_account(site: Site, name: str) -> Manifest:

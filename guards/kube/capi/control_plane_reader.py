@@ -19,6 +19,7 @@ from guards.kube.capi.conditions import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate, MachineEvent
 from guards.kube.capi.control_planes.registry import request_first_served
+from guards.kube.capi.control_planes.talos import why_reconcile_may_end_early
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.capi.machines import ParsedMachine
@@ -278,6 +279,25 @@ def read_origins(
         reason = f"the bootstrap provider is older than the control-plane provider; upgrade it too ({error})"
         return MachineOrigins(source_templates, unknown_reasons=(*unknown_reasons, reason))
     return MachineOrigins(source_templates, config_hashes, unknown_reasons)
+
+
+def why_conditions_may_be_stale(
+    cache: ObjectCache, control_plane: rows.ParsedPool, cluster_uid: str
+) -> tuple[str, ...]:
+    """Read the control plane's infrastructure template, and return the doubt that it casts on the provider, if any."""
+    reference = control_plane.control_plane_state.infrastructure
+    template = None
+    try:
+        kind = cache.cluster.discovered(reference.group, reference.kind)
+        template = cache.cluster.get(kind, cache.namespace, reference.name)
+    except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
+        raise
+    except Forbidden as error:
+        return (f"{reference} cannot be read ({error}): next: capi-rollout export, and sync",)
+    except (NotFound, NotServed):
+        pass
+    problem = why_reconcile_may_end_early(template, cluster_uid)
+    return (f"{reference} {problem}",) if problem else ()
 
 
 class _UnreadableKind(Exception):

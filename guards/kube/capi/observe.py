@@ -22,6 +22,7 @@ from guards.kube.capi.control_plane_reader import (
     MachineOrigins,
     read_machine_events,
     read_origins,
+    why_conditions_may_be_stale,
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.health_checks import ParsedHealthCheck, parse_health_check
@@ -179,6 +180,9 @@ class Observer:
             origins = read_origins(
                 self._infrastructure_reader, adapter, control_plane, machines, reads_configs=self.reads_configs
             )
+            if origins.config_hashes is None and not origins.unknown_reasons:
+                doubts = why_conditions_may_be_stale(self._cache, control_plane, cluster_facts.uid)
+                origins = replace(origins, unknown_reasons=doubts)
 
         machine_sets: list[rows.ParsedPool] = []
         deployments: list[rows.ParsedPool] = []

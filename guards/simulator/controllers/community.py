@@ -18,6 +18,7 @@ from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING_ANNOTATION
 from guards.simulator.controllers.control_plane import (
     PROVIDER_RETRY_SECONDS,
     add_pre_terminate_hooks,
+    adopt_template,
     find_outdated,
     find_waiting_for_hook,
     is_etcd_healthy,
@@ -46,6 +47,8 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
     machines = world.machines(pool)
     add_pre_terminate_hooks(world, machines, ETCD_HOOK)
     _handle_pre_terminate_hook(world, machines)
+    if not adopt_template(world, pool):
+        return
     remove_leftover_members(world, machines)
 
     scaling_message = _scale(world, pool, machines)

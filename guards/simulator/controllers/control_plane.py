@@ -6,11 +6,32 @@ The status is that of a TalosControlPlane, of which a KubeadmControlPlane has so
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
 from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, WAITING_FOR_HOOK
+from guards.simulator.controllers.back_off import back_off
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 PROVIDER_RETRY_SECONDS = 5.0
 """Until the provider retries a rejected write. The real one took 1 to 6 seconds, however long it had been rejected."""
+
+
+def adopt_template(world: ClusterState, pool: PoolRecord) -> bool:
+    """Make the Cluster the owner of the infrastructure template, as a Talos provider does first in each reconcile.
+
+    Return False if it is missing. The reconcile then ends: it reports the generation, and keeps its conditions.
+    """
+    template = world.find("MetalMachineTemplate", pool.template.infrastructure)
+    if template is None:
+        if pool.observed_generation != pool.generation:
+            pool.observed_generation = pool.generation
+            world.touch(pool)
+        back_off(world, pool)
+        return False
+
+    pool.failed_reconcile_count = 0
+    if template.owner is None:
+        template.owner = world.cluster
+        world.touch(template)
+    return True
 
 
 def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:

@@ -10,6 +10,7 @@ Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,s
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
 from guards.simulator.controllers.control_plane import (
     PROVIDER_RETRY_SECONDS,
+    adopt_template,
     find_outdated,
     is_etcd_healthy,
     max_surge_of,
@@ -24,7 +25,7 @@ from guards.simulator.state import ClusterState
 
 def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
     """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
-    if world.is_paused(pool):
+    if world.is_paused(pool) or not adopt_template(world, pool):
         return
 
     machines = world.machines(pool)

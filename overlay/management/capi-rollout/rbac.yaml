@@ -364,6 +364,12 @@ rules:
   - list
   - watch
 - apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - metalmachinetemplates
+  verbs:
+  - get
+- apiGroups:
   - capi-rollout.github.io
   resources:
   - rolloutpermits
@@ -495,6 +501,12 @@ rules:
   - capi-rollout-homelab
   verbs:
   - update
+- apiGroups:
+  - infrastructure.cluster.x-k8s.io
+  resources:
+  - metalmachinetemplates
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

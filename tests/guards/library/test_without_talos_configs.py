@@ -6,6 +6,7 @@ import pytest
 
 import guards
 from guards.kube.access import TALOS_CONFIG
+from guards.kube.capi.control_planes.talos import TALOS
 from guards.library.sources import ReadOnlyCluster
 from guards.simulator import Simulation
 
@@ -68,6 +69,43 @@ def test_change_of_the_config_alone_is_seen(world):
     assert answers(world) == (False, 3)
     world.advance(120)
     assert answers(world) == (False, 3)
+
+
+def test_change_is_unknown_from_the_loss_of_the_template_until_the_provider_has_recovered(world):
+    pool = world.control_plane
+    world.change_pool_spec(pool.name, config="patched")
+    world.remove(world.find("MetalMachineTemplate", pool.template.infrastructure))
+    world.advance(120)
+    status = world.get(TALOS.kind, world.namespace, pool.name)["status"]
+    assert status["observedGeneration"] == pool.generation
+    assert CONDITION not in str(status)
+    assert answers(world) == (False, 3)
+
+    world.add_templates(pool)  # the provider is still backing off
+    assert answers(world) == (False, 3)
+
+    world.change_pool_spec(pool.name, config="1")
+    world.advance(120)
+    assert answers(world) == (True, 0)
+
+
+def test_template_that_may_not_be_read_makes_the_state_unknown(world):
+    world.revoked_permissions |= {("get", "metalmachinetemplates")}
+    assert answers(world) == (False, 3)
+
+
+def test_cluster_need_not_be_the_controller_of_its_control_plane(world):
+    owner = {"kind": "Cluster", "name": "homelab", "uid": world.cluster.uid}
+    assert answers(world, lambda item: item | {"metadata": item["metadata"] | {"ownerReferences": [owner]}}) == (
+        True,
+        0,
+    )
+
+
+def test_new_generation_with_the_same_config_settles(world):
+    world.change_pool_spec(world.control_plane.name, replicas=3)
+    world.advance(120)
+    assert answers(world) == (True, 0)
 
 
 @pytest.mark.parametrize(

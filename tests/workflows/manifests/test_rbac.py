@@ -39,6 +39,8 @@ LEASES = (*HOMELAB, "capi-rollout.attention.homelab")
 """The names of the two Leases that runs use for the example cluster in enforce mode."""
 
 READS_PERMITS = RbacRule("capi-rollout.github.io", ("rolloutpermits",), ("get",))
+METAL_TEMPLATES = RbacRule(INFRA_GROUP, ("metalmachinetemplates",), ("get",))
+DEV_TEMPLATES = RbacRule(INFRA_GROUP, ("devmachinetemplates",), ("get",))
 Access = set[tuple[str, str, str, str]]
 """A set of permissions, each (group, resource, verb, object name). An empty name means all objects."""
 
@@ -96,6 +98,7 @@ def test_example_config_grants_exactly_the_permissions_that_each_component_decla
                 any_provider_rules(METAL, (), providers=(*CONTROL_PLANES, TALOS_CONFIG_TEMPLATE, EVENT))
             ),
             READS_PERMITS,
+            METAL_TEMPLATES,
         ),
     }
 
@@ -122,13 +125,16 @@ def test_config_with_remediation_and_two_cluster_namespaces_exports_exactly_the_
                 any_provider_rules(METAL, (), providers=(*CONTROL_PLANES, TALOS_CONFIG_TEMPLATE, EVENT))
             ),
             READS_PERMITS,
+            METAL_TEMPLATES,
         ),
         ("capi-rollout-drill", "lab"): table(
-            *select_read_only_rules(any_provider_rules(DEV, (), providers=CONTROL_PLANES))
+            *select_read_only_rules(any_provider_rules(DEV, (), providers=CONTROL_PLANES)), DEV_TEMPLATES
         ),
         ("capi-rollout-backstop", "argo"): table(*BACKSTOP_RUN_RULES, *BACKSTOP_START_RULES),
-        ("capi-rollout-backstop", "default"): table(*backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB)),
-        ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ())),
+        ("capi-rollout-backstop", "default"): table(
+            *backstop_rbac_rules(polled("MetalMachine"), HOMELAB, HOMELAB), METAL_TEMPLATES
+        ),
+        ("capi-rollout-backstop", "lab"): table(*backstop_rbac_rules(polled("DevMachine"), LAB, ()), DEV_TEMPLATES),
     }
 
 
@@ -238,6 +244,7 @@ def test_event_source_sensor_and_backstop_have_minimal_permissions(rich_files: A
             for verb in ("get", "list")
         ),
         ("metalmachines", "watch", ""),
+        ("metalmachinetemplates", "get", ""),
         ("leases", "create", ""),
         *(("leases", verb, *HOMELAB) for verb in ("get", "update")),
         ("rolloutpermits", "get", *HOMELAB),

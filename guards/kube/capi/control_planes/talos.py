@@ -20,7 +20,7 @@ from guards.kube.capi.fingerprints import (
     talos_fingerprints,
 )
 from guards.kube.capi.templates import describe_mismatch, parse_reference
-from guards.kube.fields import get_dict, get_int, get_str, require_str
+from guards.kube.fields import get_dict, get_int, get_list, get_str, require_str
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
@@ -146,6 +146,22 @@ def _why_condition_is_stale(control_plane: Object) -> str:
         condition.status is Ready.UNKNOWN or condition.observed_generation not in (None, generation)
     ):
         return f"the provider has not updated {_UP_TO_DATE} for generation {generation}"
+    return ""
+
+
+def why_reconcile_may_end_early(template: Object | None, cluster_uid: str) -> str:
+    """Return what the control plane's infrastructure template shows of a provider that compares no machines, or "".
+
+    Each reconcile first makes the Cluster an owner of that template. If that fails, the provider still reports the
+    generation as observed, keeps its conditions, and retries ever more rarely. Its status does not show the failure.
+    """
+    if template is None:
+        return "does not exist, so the provider compares no machines; next: restore it"
+    if not any(get_str(owner, "uid") == cluster_uid for owner in get_list(template, "metadata", "ownerReferences")):
+        return (
+            "is not owned by the Cluster, so the provider may not have compared its machines; "
+            "next: change an annotation of the control plane to make it retry, and read its log"
+        )
     return ""
 
 
