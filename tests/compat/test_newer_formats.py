@@ -58,6 +58,36 @@ def test_lease_with_an_unknown_key_is_refused(name, path):
         (parse_request_record if name == "request" else parse_lease_state)(lease)
 
 
+def with_run_state(**keys):
+    lease = stored("held", LATEST)["Lease"]
+    progress = json.loads(lease["metadata"]["annotations"]["capi-rollout/progress"])
+    progress["memory"] |= keys
+    lease["metadata"]["annotations"]["capi-rollout/progress"] = json.dumps(progress)
+    return lease
+
+
+@pytest.mark.parametrize("workflow", [{"future": "value"}, {"recorded_stop": {"future": "value"}}])
+def test_run_state_with_a_nested_unknown_key_is_refused(workflow):
+    with pytest.raises(NewerFormat, match=r"progress\.workflow.*future"):
+        parse_lease_state(with_run_state(workflow=workflow))
+
+
+def test_nested_keys_of_earlier_run_states_are_no_newer_format():
+    stop = {"specs": {"MachineDeployment w": "a"}, "earlier_specs": {"MachineDeployment w": "b"}, "interrupted": True}
+    workflow = {"approved": True, "display": {"full": True}, "has_slot": True, "suspended": True}
+    assert parse_lease_state(
+        with_run_state(workflow=workflow | {"earlier_stop": stop, "recorded_stop": stop})
+    ).run_state
+
+
+def test_durations_with_an_unknown_key_are_refused():
+    lease = stored("held", LATEST)["Lease"]
+    annotations = lease["metadata"]["annotations"]
+    annotations["capi-rollout/pace"] = annotations["capi-rollout/pace"].replace('"turn"', '"future": 1, "turn"')
+    with pytest.raises(NewerFormat, match=r"pace.*future"):
+        parse_lease_state(lease)
+
+
 def test_unknown_ending_does_not_pass_for_a_failure():
     lease = stored("request_continued", LATEST)["Lease"]
     annotations = lease["metadata"]["annotations"]

@@ -31,7 +31,7 @@ from guards.exits import Exit
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_annotation, get_dict
 from guards.kube.migrations.lease import migrate_outcome, migrate_request_record, migrate_run_state
-from guards.kube.migrations.newer import lost_keys, refuse_unknown_keys
+from guards.kube.migrations.newer import NewerFormat, lost_keys, refuse_unknown_keys
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
@@ -126,7 +126,7 @@ def _parse_run_state(lease: Object, progress: Object) -> RunState | None:
     if not progress:
         return None
     stored = migrate_run_state(progress.get("memory"))
-    if isinstance(stored, dict):  # the keys below these describe only the run that has saved them
+    if isinstance(stored, dict):
         unknown = (progress.keys() - _PROGRESS_KEYS) | (stored.keys() - _RUN_STATE_KEYS)
         refuse_unknown_keys(describe_object(lease), (f"{PROGRESS_KEY}.{key}" for key in unknown))
     run_state: RunState = _validate_json(lease, PROGRESS_KEY, RunState, json.dumps(stored))
@@ -137,6 +137,8 @@ def _load_durations(lease: Object) -> dict[str, ReplacementDurations]:
     """Return the stored replacement durations. Empty if they are unreadable: a lost estimate must not fail a run."""
     try:
         return load_annotation(lease, PACE_KEY, dict[str, ReplacementDurations]) or {}
+    except NewerFormat:
+        raise
     except Malformed:
         return {}
 
@@ -162,7 +164,7 @@ def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
         raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
 
     raw = json.loads(text)
-    if schema not in (Object, RunState):
+    if schema is not Object:
         rewritten = _type_adapter(schema).dump_python(value, mode="json", by_alias=True)
         refuse_unknown_keys(describe_object(lease), lost_keys(raw, rewritten, key))
     timestamp_error = next(_timestamp_errors(value, raw), None)

@@ -17,6 +17,9 @@ _RETIRED_RUN_STATE_KEYS = {
     "observes", "pins", "rolled", "seen", "server_ahead", "sight", "stable_at", "steady", "sustained",
     "unreachable_since",
 }  # fmt: skip
+_RETIRED_WORKFLOW_KEYS = {"approved", "display", "has_slot", "suspended"}
+_RETIRED_STOP_KEYS = {"earlier_specs", "interrupted", "specs"}  # in a run's copies; the request record has the stop
+_RETIRED_PIN_KEYS = {"deleting", "paused", "uid", "unfinished"}
 _RETIRED_REQUEST_KEYS = {"outdated_pools", "pools"}
 
 
@@ -52,12 +55,19 @@ def migrate_run_state(stored: object) -> object:
         stored = {"pinned": stored["pins"], **stored}
     if isinstance(stored.get("waits"), list):
         stored = stored | {"waits": [_migrate_wait(wait) for wait in stored["waits"]]}
+    if isinstance(pins := stored.get("pinned"), dict):
+        stored = stored | {"pinned": {uid: _drop_keys(pin, _RETIRED_PIN_KEYS) for uid, pin in pins.items()}}
+    if isinstance(workflow := stored.get("workflow"), dict):
+        stop_keys = workflow.keys() & {"earlier_stop", "recorded_stop"}
+        stops = {key: _drop_keys(workflow[key], _RETIRED_STOP_KEYS) for key in stop_keys}
+        stored = stored | {"workflow": _without(workflow, _RETIRED_WORKFLOW_KEYS) | stops}
     return _without(stored, _RETIRED_RUN_STATE_KEYS)
 
 
 def _migrate_wait(stored: object) -> object:
     if not isinstance(stored, dict) or not stored.get("command"):
         return stored
+    command, stored = stored["command"], _without(stored, {"command"})
     if stored.get("rule") == "deadlock":
         # Drop the stored advice, because the CLI lists the current remedies for a deadlock.
         reason, _, _ = str(stored.get("reason")).partition("; next: ")
@@ -67,8 +77,12 @@ def _migrate_wait(stored: object) -> object:
         remedy = {"text": "let the run continue", "loss": Risk.NOTHING}
     else:
         remedy = {"text": "override the gate, which may destroy data", "loss": Risk.DATA}
-    remedy["command"] = stored["command"]
+    remedy["command"] = command
     return {**stored, "remedies": [remedy]}
+
+
+def _drop_keys(stored: object, keys: set[str]) -> object:
+    return _without(stored, keys) if isinstance(stored, dict) else stored
 
 
 def _without(stored: Object, keys: set[str]) -> Object:
