@@ -27,6 +27,7 @@ from guards.kube.access import (
     TALOS_PROVIDER_NAMESPACES,
     Kind,
 )
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.provider import with_detected_provider
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
@@ -47,16 +48,17 @@ _TALOS_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=bootstrap-talos"
 def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities) -> Successor:
     """Return the pool's next machine. Raises the errors of guards.kube.errors.
 
-    An infrastructure template, KubeadmConfigTemplate or ServerClass that the caller may not read is left out.
+    With `has_live_objects`, a missing right is an error if the exported Roles have it. Any other object that the
+    caller may not read is left out, and the rules report what they could not check.
     """
     is_control_plane = pool.scope is Scope.CONTROL_PLANE
     pool_spec = get_dict(context.pool_object(pool), "spec")
     pool_config = ConfigObject(pool.kind, pool.name, to_node(pool_spec, NO_LOCATION))
-    bootstrap_kind, bootstrap = _read_bootstrap(context, pool)
+    bootstrap_kind, bootstrap = _read_bootstrap(context, pool, capabilities)
     is_talos = bootstrap_kind == "TalosConfig"
 
     reference = context.infrastructure_ref_of(pool)
-    infrastructure = _read_infrastructure(context, reference)
+    infrastructure = _read_infrastructure(context, reference, capabilities)
     sidero = _read_sidero_inputs(context, pool, infrastructure, capabilities, is_talos=is_talos)
 
     network = None
@@ -110,7 +112,7 @@ def read_own_config(context: ProbeContext, pool: Pool, machine: Machine) -> Conf
     return _to_config_object(kind.name, name, config, "spec")
 
 
-def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObject | None]:
+def _read_bootstrap(context: ProbeContext, pool: Pool, capabilities: Capabilities) -> tuple[str, ConfigObject | None]:
     """Return the kind of the pool's bootstrap configuration, and that configuration if it was read."""
     if pool.scope is Scope.CONTROL_PLANE:
         kind = context.adapter_of(pool).bootstrap.name
@@ -121,7 +123,10 @@ def _read_bootstrap(context: ProbeContext, pool: Pool) -> tuple[str, ConfigObjec
     if kind == "TalosConfig":
         return kind, _read_bootstrap_config(context, pool, source=template_ref)
     if kind == "KubeadmConfig":
-        with _ignore_inaccessible():  # under a Talos control plane, a run may not read these templates
+        # Under a Talos control plane, a run may not read these templates.
+        adapters = registry.covered_adapters(context.parameters.control_plane_provider)
+        is_granted = any(adapter.bootstrap.name == kind for adapter in adapters)
+        with _ignore_inaccessible(needs_right=is_granted and capabilities.has_live_objects):
             return kind, _read_bootstrap_config(context, pool, source=template_ref)
     return kind, None
 
@@ -134,9 +139,11 @@ def _read_bootstrap_config(context: ProbeContext, pool: Pool, source: Pool | Ref
     return ConfigObject(source.kind, source.name, to_node(spec, NO_LOCATION))
 
 
-def _read_infrastructure(context: ProbeContext, reference: Reference) -> ConfigObject | None:
+def _read_infrastructure(
+    context: ProbeContext, reference: Reference, capabilities: Capabilities
+) -> ConfigObject | None:
     template = None
-    with _ignore_inaccessible():
+    with _ignore_inaccessible(needs_right=capabilities.has_live_objects):
         template = context.find_template(reference)
     return _to_config_object(reference.kind, reference.name, template, "spec", "template", "spec")
 
@@ -180,10 +187,7 @@ def _read_kubeadm_release(context: ProbeContext) -> str:
 
 def _read_provider_releases(context: ProbeContext) -> frozenset[str]:
     """Return the release of the Talos bootstrap provider, by the tag of its image."""
-    deployments = []
-    with _ignore_inaccessible():
-        deployments = _read_provider_deployments(context)
-    return find_provider_releases(_container_images(deployments))
+    return find_provider_releases(_container_images(_read_provider_deployments(context)))
 
 
 def _read_provider_deployments(context: ProbeContext) -> list[Object]:
@@ -191,8 +195,9 @@ def _read_provider_deployments(context: ProbeContext) -> list[Object]:
     for namespace in TALOS_PROVIDER_NAMESPACES:
         with suppress(NotFound):
             return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
-    # A run may not search all namespaces, but a user of `plan` may be allowed to.
-    return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
+    with _ignore_inaccessible(needs_right=False):  # a run may not search, but a user of `plan` may be allowed to
+        return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
+    return []
 
 
 def _container_images(deployments: Iterable[Object]) -> list[str]:
@@ -217,13 +222,18 @@ def _read_sidero_inputs(
     if template is None:
         return _SideroInputs(servers=None, server_class=None, environments={})
 
+    needs_servers = capabilities.has_live_objects and _has_probe(context, Probe.HOSTS)
+    needs_classes = needs_servers or (capabilities.has_live_objects and _has_probe(context, Probe.IMAGES))
+
     servers = None
     if is_talos and _may_read_servers(context, capabilities):
-        servers = _read_servers(context, pool, template)
+        with _ignore_inaccessible(needs_right=needs_servers):
+            servers = _read_servers(context, pool, template)
 
     server_class = None
     if _may_read_classes(context, capabilities):
-        server_class = _read_server_class(context, template)
+        with _ignore_inaccessible(needs_right=needs_classes):
+            server_class = _read_server_class(context, template)
 
     environments = {}
     if (servers or server_class) and _has_probe(context, Probe.IMAGES):
@@ -234,8 +244,7 @@ def _read_sidero_inputs(
 def _read_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> tuple[ConfigObject, ...] | None:
     """Return the Servers that the pool's next machine may get, or None if they are not read."""
     if template.spec.text("serverClassRef", "name") or template.spec.at("serverRef"):
-        with _ignore_inaccessible():
-            return tuple(_candidate_servers(context, pool, template))
+        return tuple(_candidate_servers(context, pool, template))
     return None
 
 
@@ -244,9 +253,8 @@ def _read_server_class(context: ProbeContext, template: ConfigObject) -> ConfigO
     class_name = template.spec.text("serverClassRef", "name")
     is_pinned = bool(template.spec.at("serverRef"))  # then Sidero ignores the class
     if class_name and not is_pinned:
-        with _ignore_inaccessible():
-            classes = list_sidero_objects(context, "ServerClass")
-            return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
+        classes = list_sidero_objects(context, "ServerClass")
+        return _to_config_object("ServerClass", class_name, classes.get(class_name), "spec")
     return None
 
 
@@ -319,7 +327,7 @@ def _servers_by_machine(context: ProbeContext) -> dict[str, str]:
 def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
     """Return the Environments without their kernel arguments, which can hold a token."""
     by_name: Mapping[str, Object] = {}
-    with _ignore_inaccessible():
+    with _ignore_inaccessible(needs_right=False):  # the `images` probe lists them too, and fails without the right
         by_name = list_sidero_objects(context, "Environment")
 
     environments = {}
@@ -330,13 +338,16 @@ def _read_environments(context: ProbeContext) -> dict[str, ConfigObject]:
 
 
 @contextmanager
-def _ignore_inaccessible() -> Iterator[None]:
-    """Skip the rest of the block if RBAC forbids a request, or if the requested kind is not installed."""
+def _ignore_inaccessible(*, needs_right: bool) -> Iterator[None]:
+    """Skip the rest of the block if a kind is not installed, or if RBAC forbids a request that is not needed."""
     try:
         yield
     except Unauthenticated:  # a subclass of Forbidden, but invalid credentials must not be ignored
         raise
-    except (Forbidden, NotServed):
+    except Forbidden:
+        if needs_right:
+            raise
+    except NotServed:
         pass
 
 

@@ -169,11 +169,21 @@ def test_run_without_talosctl_reports_a_talos_that_the_tables_lack(tmp_path: Pat
     assert reported == [(Status.SKIPPED, True)] * 2
 
 
-@pytest.mark.parametrize(
-    ("kind", "word"), [("Server", "Servers"), ("ServerClass", "ServerClass"), ("Deployment", "provider")]
-)
+@pytest.mark.parametrize("kind", ["Deployment", "MetalMachineTemplate", "Server", "ServerClass"])
 @pytest.mark.thorough
-def test_missing_right_is_not_checked_and_holds_nothing(kind: str, word: str, tmp_path: Path) -> None:
+def test_missing_right_of_the_exported_roles_fails_the_probe(kind: str, tmp_path: Path) -> None:
+    found = context(script(tmp_path, "echo v1.12.6"), **strategic(DISK, LINK))
+    found.parameters = found.parameters.model_copy(update={"preconditions": "hosts"})
+    found.cluster = cast("Any", Rack(cast("Configured", found.cluster), "", forbidden=(kind,)))
+    with pytest.raises(Forbidden, match=kind):
+        evaluated(found)
+
+
+@pytest.mark.parametrize(("kind", "word"), [("Server", "Servers"), ("ServerClass", "ServerClass")])
+@pytest.mark.thorough
+def test_sideros_patches_are_not_checked_without_the_hosts_precondition_and_its_rights(
+    kind: str, word: str, tmp_path: Path
+) -> None:
     ((status, text),) = outcomes(tmp_path, strategic(DISK, LINK), forbidden=(kind,))
     assert status == Status.SKIPPED
     assert word in text
