@@ -79,14 +79,15 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
         )
         if ungated_pools := _find_ungated_pools(site, cluster):
             keys += (f"the gate for {', '.join(ungated_pools)}",)
+        if not site.backstop_mode:
+            keys += ("backstop",)
         names_by_keys.setdefault(keys, []).append(f"{cluster.namespace}/{cluster.name}")
 
     for keys, names in names_by_keys.items():
         if not keys:
             continue
-        line = format_disabled_safeguards(keys)
-        if "enforce" in keys:
-            line += " (watch mode: there is no gate, and Cluster API replaces machines at its own pace)"
+        watch_mode = "enforce (watch mode: there is no gate, and Cluster API replaces machines at its own pace)"
+        line = format_disabled_safeguards([watch_mode if key == "enforce" else key for key in keys])
         if len(names_by_keys) > 1:
             line = f"{join_truncated(names)}: {line}"
         yield line

@@ -54,6 +54,8 @@ def test_broken_daemon_set_costs_the_example_one_machine() -> None:
             {"protect": False, "clusters": [DOCKER | {"exempt": {"machineDeployments": ["cloud"]}}]},
             [OFF + "protect, the gate for workers/cloud"],
         ),
+        ({"backstop": False}, [OFF + "backstop"]),
+        ({"events": {"enabled": False}}, []),
         ({"tryHooks": False}, []),
         ({"tryHooks": False, "hooks": HOOKS}, [OFF + "tryHooks"]),
         ({"protect": False, "clusters": [HOMELAB, DOCKER]}, [OFF + "protect"]),
