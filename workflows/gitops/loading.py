@@ -84,6 +84,7 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
     )
     tree.appliers = list(_find_appliers(tree, context))
     tree.external_sources = context.external_sources
+    tree.has_known_url = bool(context.remote_urls)
     tree.checked_appliers = tree.appliers
     return tree
 

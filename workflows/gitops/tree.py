@@ -80,6 +80,7 @@ class Tree:
     """Every Application, Flux object and folder that applies objects, deployed or not."""
     external_sources: list[ExternalSource] = field(default_factory=list)
     """What the appliers refer to, but `verify` cannot read, such as remote charts."""
+    has_known_url: bool = False  # whether a git remote shows which of the appliers' sources are this repository
     checked_appliers: list[Applier] = field(default_factory=list)
     """The appliers whose objects the rules check in this pass.
 

@@ -109,7 +109,7 @@ class RenderContext:
         """The normalized URLs of all repositories that Argo CD or Flux manifests use as a source."""
         urls = list(self.source_urls.values())
         for resource in self.all_objects:
-            urls += _repo_urls(resource)
+            urls += repo_urls(resource)
         return {normalize_repo_url(url) for url in urls if url}
 
     @property
@@ -218,7 +218,7 @@ def _proximity(path: str, other: str) -> tuple[int, int]:
     return len(parents.intersection(PurePath(other).parents)), -len(parents)
 
 
-def _repo_urls(resource: Object) -> Iterator[str]:
+def repo_urls(resource: Object) -> Iterator[str]:
     """Yield the repository URLs of an Application or of an ApplicationSet's template."""
     for spec_path in (("spec",), ("spec", "template", "spec")):
         yield resource.root.text(*spec_path, "source", "repoURL")

@@ -7,20 +7,25 @@ import yaml
 from typer.testing import CliRunner
 
 from tests.support.checks.config import METAL
-from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, newer, report, written
+from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, loaded, newer, report, written
 from workflows import export
 from workflows.cli import app
 from workflows.gitops.range_analysis import analyze_git_range
+from workflows.gitops.rules.synced_gate import check_gate_is_synced
 from workflows.live.insight import Level
 
 pytestmark = pytest.mark.thorough
 
 GATE = "overlay/management/capi-rollout"
+TEMPLATES = "overlay/management/argo-workflows"
 CONFIG = {
     "image": {"name": "registry.test/guards", "tag": "1"},
     "clusters": [{"name": "homelab", "infrastructure": METAL}],
 }
-POOLS_APP, GATE_APP = application(), application("gate", f"path: {GATE}")
+POOLS_APP, POLICY_APP = application(), application("gate", f"path: {GATE}")
+GATE_APP = POLICY_APP + application("templates", f"path: {TEMPLATES}")
+FLUX_TEMPLATES = flux("templates", TEMPLATES)
+FORK = "https://git.example.org/fork.git"
 ROOT_APP = application("root", "path: apps")
 
 
@@ -56,11 +61,18 @@ def found() -> list[str]:
         ({"by.yaml": POOLS_APP + application("gate", f"path: {GATE}", destination="name: other")}, ["error"]),
         ({"by.yaml": POOLS_APP + GATE_APP + application("copy", destination="name: other")}, ["error"]),
         ({"by.yaml": flux("lab", "lab")}, ["error"]),
-        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, []),
+        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE) + FLUX_TEMPLATES}, []),
+        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, ["error"]),
+        ({"by.yaml": POOLS_APP + POLICY_APP}, ["error"]),
+        ({"by.yaml": POOLS_APP + GATE_APP.replace(REPOSITORY, FORK)}, ["error"]),
+        ({"by.yaml": (POOLS_APP + GATE_APP).replace(REPOSITORY, FORK)}, []),
         ({"by.yaml": flux("lab", "lab") + flux("gate", GATE, ", suspend: true")}, ["error"]),
-        ({"by.yaml": flux("lab", "lab", ", suspend: true") + flux("gate", GATE, ", suspend: true")}, []),
+        (
+            {"by.yaml": flux("lab", "lab", ", suspend: true") + flux("gate", GATE, ", suspend: true") + FLUX_TEMPLATES},
+            [],
+        ),
         ({"by.yaml": application_set("lab")}, ["error"]),
-        ({"by.yaml": application_set("lab", GATE)}, []),
+        ({"by.yaml": application_set("lab", GATE, TEMPLATES)}, []),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP}, ["error"]),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP + GATE_APP}, []),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP, "gate/apps.yaml": GATE_APP}, []),
@@ -78,6 +90,13 @@ def found() -> list[str]:
 def test_gate_must_be_synced_to_each_destination_of_the_pools(files: dict[str, str], expected: list[str]) -> None:
     repository(files)
     assert found() == expected
+
+
+@pytest.mark.parametrize(("remotes", "expected"), [([REPOSITORY], ["error"]), ([REPOSITORY, FORK], [])])
+def test_gate_may_be_synced_from_any_remote_of_the_repository(remotes: list[str], expected: list[str]) -> None:
+    repository({"by.yaml": POOLS_APP + GATE_APP.replace(REPOSITORY, FORK)})
+    findings = check_gate_is_synced(loaded(Path.cwd(), {}, remotes))
+    assert [str(each.severity) for each in findings] == expected
 
 
 @pytest.mark.parametrize("keys", [{"bundle": True}, {"enforce": False}])
