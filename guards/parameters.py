@@ -3,7 +3,7 @@
 The WorkflowTemplate's arguments, the command-line flags and the table in docs/cli.md are all generated from the
 `Parameters` model. Argo passes every value as text, such as "30s" or "false", so the defaults are text too.
 
-A user may set a `text_field` for one run, whereas the WorkflowTemplate supplies each `template_field`. In enforce mode,
+A user may set a `text_field` for one run, whereas the WorkflowTemplate supplies each `template_field`. With the gate,
 Cluster API needs a permit from the run to remove a machine. Otherwise the run only watches the rollout.
 """
 
@@ -312,7 +312,7 @@ class Parameters(BaseModel):
     def reads(self, scope: Scope) -> bool:
         """Return whether this run reads the pools of `scope` (the control plane or the workers).
 
-        In enforce mode a run always reads all pools, because granting a permit depends on the state of both the control
+        With the gate, a run always reads all pools, because granting a permit depends on the state of both the control
         plane and the workers.
         """
         return self.enforce or self.covers(scope)

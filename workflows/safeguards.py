@@ -94,7 +94,7 @@ def describe_disabled_safeguards(site: Site) -> Iterator[str]:
 
 
 def _find_ungated_pools(site: Site, cluster: Cluster) -> tuple[str, ...]:
-    """Return the keys of the pools that need no permits although the cluster is in enforce mode."""
+    """Return the keys of the pools that need no permits although the cluster has a gate."""
     if not site.enforces(cluster):
         return ()
     if site.adapter_of(cluster) is None and not cluster.exempt.control_plane:

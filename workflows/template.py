@@ -151,7 +151,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
             if may_suspend_or_queue:
                 may_roll_workers = all_of(may_roll_workers, _STILL_ROLLING)
 
-            # Preflight reports whether this run is in enforce mode (1) or watch mode (0). A scope's template restarts
+            # Preflight reports whether this run is gated (1) or in watch mode (0). A scope's template restarts
             # after a wait, such as for an approval, and RESTARTED_INPUT tells it that this is its first start.
             scope_arguments = None
             if site.enforced:

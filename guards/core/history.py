@@ -89,7 +89,7 @@ class FindingReported:
 
 @dataclass(frozen=True, slots=True)
 class PermitChanged:
-    """Enforce mode granted or revoked a permit."""
+    """A run granted or revoked a permit."""
 
     type: ClassVar[str] = "permit"
     at: datetime
@@ -107,7 +107,7 @@ class PermitChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReplacementChanged:
-    """An event for a machine replacement that started or finished in enforce mode."""
+    """An event for a machine replacement that started or finished in a gated run."""
 
     type: ClassVar[str] = "replacement"
     at: datetime

@@ -11,7 +11,7 @@ Start at `Snapshot`, near the end. It holds the other classes:
 A reason or message is empty if its state does not apply, so a rule can both test it and quote it. `Ready` is the status
 of any condition: TRUE, FALSE or UNKNOWN.
 
-In enforce mode, an admission policy (the gate) rejects the removal of a machine until the run grants a permit for it.
+By default, an admission policy (the gate) rejects the removal of a machine until the run grants a permit for it.
 In watch mode, there is no gate.
 """
 
@@ -271,7 +271,7 @@ class Pool:
     ungated_reason: str = ""
     """The reason why the installed admission policy does not cover this pool, and how to fix that.
 
-    Enforce mode only.
+    Only with the gate.
     """
     is_topology_managed: bool = False  # the topology controller writes its spec, from the Cluster and its ClusterClass
     pending_upgrade_message: str = ""
@@ -287,7 +287,7 @@ class Pool:
     joins_with_kubeadm: bool = False  # a MachineDeployment whose bootstrap template is a KubeadmConfigTemplate
     is_exempt: bool = False  # a control plane that the config file exempts from the gate
     unsupported_strategy_reason: str = ""
-    """The reason why this MachineDeployment's rollout strategy is unsupported. Set only in enforce mode.
+    """The reason why this MachineDeployment's rollout strategy is unsupported. Set only with the gate.
 
     A pool with such a reason gets no permits.
     """
@@ -295,7 +295,7 @@ class Pool:
     """The number of outdated machines that an operator must delete by hand, because the MachineDeployment's strategy is
     OnDelete.
 
-    Set only in enforce mode. The run treats these machines as up to date.
+    Set only with the gate. The run treats these machines as up to date.
     """
     cert_rotation_lead_time: timedelta = timedelta(0)
     """How long before its certificates expire the control-plane provider replaces a machine. Zero if it never does."""

@@ -124,7 +124,7 @@ def cluster_rbac_rules(
     """Return the RBAC rules that the workflow's pods need in a namespace that contains Clusters.
 
     `infrastructure_machines` holds the (API group, plural) of each infrastructure machine kind in the config file.
-    `leases` names the Clusters' Leases. `permits` names the RolloutPermits of the Clusters in enforce mode. `providers`
+    `leases` names the Clusters' Leases. `permits` names the RolloutPermits of the gated Clusters. `providers`
     holds the Clusters' control-plane and bootstrap kinds. `remediator` adds the permission to delete Machines.
     """
     capi_kinds = (CLUSTER, MACHINE, MACHINE_SET, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK)

@@ -86,7 +86,7 @@ class _Phases:
         self._notifier = notifier
         self._forecaster = Forecaster(poller.journal, session, notifier)
         self._announcer = Announcer(poller)
-        # Only a run in a Workflow and in enforce mode manages permits and hosts.
+        # Only a gated run in a Workflow manages permits and hosts.
         self._gatekeeper: Gatekeeper | None = None
         self._host_tracker: FreedHostTracker | None = None
         self._workflow_reader: OwnWorkflowReader | None = None

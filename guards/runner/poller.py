@@ -48,7 +48,7 @@ class Poller:
     journal: Journal
     prober: Prober | None = None
     on_outage: Callable[[], bool] = lambda: True
-    """A callback for when the management cluster's API cannot be read. In enforce mode it revokes the run's permits.
+    """A callback for when the management cluster's API cannot be read. With the gate, it revokes the run's permits.
 
     It is called after each failed attempt to read. Once it returns True, it is not called again during that outage.
     """

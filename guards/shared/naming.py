@@ -194,7 +194,7 @@ def run_metadata(cluster: str, namespace: str, scope: str) -> RunMetadata:
         "annotations": {
             "workflows.argoproj.io/title": f"{namespace}/{cluster}: {scope}",
             "workflows.argoproj.io/description": "Supervises a rollout within maxConcurrentUnavailable. "
-            "Enforce mode gates each removal; watch mode fails if too many machines are down.",
+            "The gate holds each machine until its turn; in watch mode, the run fails if too many are down.",
         },
     }
 

@@ -1,4 +1,4 @@
-"""The admission policy of enforce mode, evaluated against the API server's cached copy of the RolloutPermit.
+"""The gate's admission policy, evaluated against the API server's cached copy of the RolloutPermit.
 
 Before a simulated controller removes a machine, it calls one of the `admits_` methods, where a real one would send a
 request. The write is admitted if its pool is exempt, or if one of the `Grants` covers it: a permit, which a run grants,

@@ -279,7 +279,7 @@ class Simulation(World):
     def _default_group_version(self, kind_name: str) -> tuple[str | None, str | None]:
         """Return the kind's API group and version. Both are None if it is not served."""
         if kind_name == "RolloutPermit" and not self.enforce:
-            return None, None  # its CRD is installed only in enforce mode
+            return None, None  # its CRD is installed only with the gate
         if kind_name in CAPI_KINDS | self._provider_kinds:
             group, version = api_version(kind_name, self.capi_version).split("/")
             return group, version

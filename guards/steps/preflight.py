@@ -63,7 +63,7 @@ _PASSING_DECISIONS = (Decision.ROLL, Decision.CONVERGED, Decision.SCALING)
 
 def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     """Decide whether the run may begin. Poll again for as long as the answer may still change by itself."""
-    mode = "enforce mode" if parameters.enforce else "watch mode"
+    mode = "gated" if parameters.enforce else "watch mode"
     log_step_header(environment, parameters, f"{mode}, preflight check")
     environment.journal.write_counters({ENFORCED_OUTPUT: int(parameters.enforce)})
 
@@ -164,7 +164,7 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
 
 
 def _refuse_if_gate_is_inactive(environment: Environment, poll: Poll, result: Result) -> Result:
-    """Test the admission gate in enforce mode. Return a failure if it is not in effect, or else `result`.
+    """Test the admission gate, if there is one. Return a failure if it is not in effect, or else `result`.
 
     The test runs even if preflight has already refused the rollout, because a refusal alone does not stop Cluster API
     from removing machines. Without a working gate, the operator must be told to pause the rollout.

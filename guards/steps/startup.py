@@ -60,7 +60,7 @@ def log_step_header(environment: Environment, parameters: Parameters, purpose: s
 
 
 def new_poller(environment: Environment, parameters: Parameters) -> Poller:
-    """Create the step's poller. In enforce mode it also probes preconditions, and revokes permits in an outage."""
+    """Create the step's poller. With the gate, it also probes preconditions, and revokes permits in an outage."""
     observer = Observer(environment.cluster, environment.clock, parameters, environment.readings)
     if not parameters.enforce:
         return Poller(observer, environment.clock, environment.journal)

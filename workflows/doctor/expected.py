@@ -173,7 +173,7 @@ def _service_accounts(site: Site) -> Iterator[ObjectKey]:
 
 def _gate_objects(site: Site) -> Iterator[ObjectKey]:
     """Yield the admission policies, bindings, RolloutPermits and Clusters that the gate and `protect` depend on."""
-    # A cluster that is no longer in enforce mode may have bindings left over.
+    # A cluster that is no longer gated may have bindings left over.
     for cluster in site.clusters:
         yield ObjectKey(BINDING, ALL_NAMESPACES, binding_name(cluster.namespace, cluster.name))
     yield from _protection_objects(site)

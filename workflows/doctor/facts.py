@@ -46,7 +46,7 @@ class DoctorFacts:
     listed_objects: Mapping[tuple[Kind, str], list[Object] | KubeError]  # by kind and namespace
     missing_permissions: Mapping[str, list[str] | KubeError]  # the required ones, by ServiceAccount
     gate_test_results: Mapping[tuple[str, str], PolicyTestResult | KubeError]
-    """For each Cluster in enforce mode, the result of testing whether its admission policy is active.
+    """For each gated Cluster, the result of testing whether its admission policy is active.
 
     The test sends a dry-run write that an active policy rejects. Keyed by (namespace, name).
     """

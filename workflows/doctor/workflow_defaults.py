@@ -141,7 +141,7 @@ def _check_template_defaults(defaults: Object) -> Iterator[SettingEffect]:
 def _check_single_pod_limit(defaults: Object, workflow_template: Object) -> Iterator[SettingEffect]:
     """Report a problem if Argo's workflow defaults set `parallelism` to 1.
 
-    In enforce mode, the pods that run hooks and show each machine's progress must run at the same time as the pod that
+    With the gate, the pods that run hooks and show each machine's progress must run at the same time as the pod that
     supervises the rollout. The former belong to ROUNDS_TEMPLATE, so the limit matters only if that template exists.
     """
     for path in (("parallelism",), ("templateDefaults", "parallelism")):

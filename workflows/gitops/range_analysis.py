@@ -85,7 +85,7 @@ class RangeAnalysis:
     rollouts_by_cluster: ChangesByCluster  # the pools whose machines the commits replace
     notices: tuple[Insight, ...]  # the problems found in the files, most severe first
     worker_order_by_gated_cluster: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
-    """The affected clusters that are in enforce mode, each with its order of worker pools (`workerOrder`)."""
+    """The affected clusters that are gated, each with its order of worker pools (`workerOrder`)."""
     reductions_by_cluster: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
     """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
     unevaluated_by_cluster: dict[ClusterKey, list[str]] = field(default_factory=dict)
@@ -228,7 +228,7 @@ class _GateCoverage:
     all_gaps: dict[ClusterKey, list[GateGap]]
     """The gaps at either end of the range. Both count, because the gate and the pools may be applied in any order."""
     gated_clusters: PoolNamesByCluster
-    """The clusters that are in enforce mode at both ends, each with its `workerOrder`."""
+    """The clusters that are gated at both ends, each with its `workerOrder`."""
     exempt_pools: PoolNamesByCluster
 
 

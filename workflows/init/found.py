@@ -325,7 +325,7 @@ def suggest_strategy_edits(
 ) -> Iterator[str]:
     """Yield instructions, with the YAML to apply, for fixing a pool whose rollout strategy a run would reject.
 
-    Pass `adapter` if the pool is a control plane. In enforce mode, runs skip an OnDelete worker pool. `is_pending` is
+    Pass `adapter` if the pool is a control plane. With the gate, runs skip an OnDelete worker pool. `is_pending` is
     whether the cluster may have a rollout that the edit would start.
     """
     version = get_str(pool, "apiVersion").rpartition("/")[2]

@@ -7,7 +7,7 @@ One poll has three stages:
 
 1. Read the snapshot, the Cluster's Workflows and the Lease. If the user may not list the Workflows or read the Lease,
    the poll goes on without them, and `Situation.read_errors` says so.
-2. In enforce mode, complete the snapshot: test the admission policy with a dry run, mark the pools that it does not
+2. With the gate, complete the snapshot: test the admission policy with a dry run, mark the pools that it does not
    match (gaps), and add the heartbeats, which are the Leases of the workload cluster's Nodes.
 3. Reconstruct the run's parameters and state, and build the `Poll`. The rules depend on what a run remembers, such as
    how long it has waited. A run also *pins* each pool: it saves the spec that the pool had at the start, to detect
@@ -168,7 +168,7 @@ class SituationReader:
         return HeartbeatReader(self.cluster, self.run_namespace)
 
     def with_heartbeats(self, snapshot: Snapshot) -> Snapshot:
-        """Add the heartbeats in enforce mode, while a rollout is pending."""
+        """Add the heartbeats of a gated cluster, while a rollout is pending."""
         if snapshot.gate is None or not any(machine.outdated_reasons for machine in snapshot.machines):
             return snapshot
         return replace(snapshot, heartbeats=self._heartbeat_reader.read(snapshot))

@@ -72,7 +72,7 @@ def check_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...]]:
 
 
 def _checks_with_namespace(site: Site) -> Iterator[tuple[str, Check]]:
-    """Yield each health check of the clusters in enforce mode, after the namespace of its Cluster."""
+    """Yield each health check of the gated clusters, after the namespace of its Cluster."""
     for cluster in site.enforced:
         for check in collect_cluster_checks(site, cluster):
             yield cluster.namespace, check

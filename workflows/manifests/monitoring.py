@@ -3,7 +3,7 @@
 The metrics come from Argo's controller, the API server (rollouts that the gate blocks) and kube-state-metrics (Leases
 and Machines). kube-state-metrics reports Machines only if it is configured for Cluster API.
 
-Every site gets the general alerts. Enforce mode adds one alert for a run that needs attention, and one per cluster for
+Every site gets the general alerts. The gate adds one alert for a run that needs attention, and one per cluster for
 a rollout that the gate holds while no run is active.
 
 The alerts infer what a run is doing from the renewal times of two Leases. An active run keeps renewing its Cluster's

@@ -99,7 +99,7 @@ class Plan(Document):
     """
     insights: tuple[Insight, ...]
     enforced: bool = False
-    """True in enforce mode, in which the admission policy blocks each machine's removal until a run permits it."""
+    """True if the admission policy blocks each machine's removal until a run permits it."""
     gate: GateStatus | None = None
     """The gate's state, as `status` reports it. None in watch mode or if no cluster was queried."""
     removals: tuple[PoolRemoval, ...] = ()

@@ -107,22 +107,22 @@ class Blueprint(ConfigSection):
     """The cluster's Kubernetes version."""
     control_plane: Pool
     workers: tuple[Pool, ...] = Field(default=(), strict=False)
-    """The MachineDeployments. In enforce mode they are listed in rollout order."""
+    """The MachineDeployments. With the gate, they are listed in rollout order."""
     enforce: bool = True
     """False for a cluster in watch mode."""
     control_plane_provider: Provider | None = None
     """The control-plane provider. Absent for the default, `talos`."""
     parameters: _OtherParameters = Field(default={})
     canary: CanaryText | None = None
-    """The soak times and approval stops for enforce mode, in the format of the run parameter `canary`."""
+    """The soak times and approval stops of a gated run, in the format of the run parameter `canary`."""
     checks: tuple[str, ...] | None = Field(default=None, strict=False)
-    """The names of the health checks configured for enforce mode. They are assumed to pass."""
+    """The names of the health checks configured for a gated run. They are assumed to pass."""
     stable_for: dict[str, Duration] | None = None
     """The `stableFor` of each of those checks."""
     hooks: HooksText | None = None
     """The names of the hooks, in the format of the run parameter `hooks`. They are assumed to succeed."""
     windows: str | None = None
-    """The maintenance windows for enforce mode, in the format of the run parameter `windows`. Not simulated."""
+    """The maintenance windows of a gated run, in the format of the run parameter `windows`. Not simulated."""
 
     def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
@@ -144,10 +144,10 @@ class Blueprint(ConfigSection):
             update["control_plane_provider"] = provider
 
         blueprint = self.model_copy(update=update)
-        return blueprint._in_enforce_mode(values) if enforce else blueprint
+        return blueprint._with_gate(values) if enforce else blueprint
 
-    def _in_enforce_mode(self, values: Mapping[str, str]) -> "Blueprint":
-        """Return a copy with the parameters that only enforce mode has, and with the workers in rollout order."""
+    def _with_gate(self, values: Mapping[str, str]) -> "Blueprint":
+        """Return a copy with the parameters that only a gated run has, and with the workers in rollout order."""
         ordered_names = values.get("workerOrder", "").split(",")
         order = [unique_pool_name(name, self.control_plane) for name in ordered_names]
 

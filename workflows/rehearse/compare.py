@@ -1,4 +1,4 @@
-"""Render the same rollout in watch mode and enforce mode, side by side on one time scale."""
+"""Render the same rollout in watch mode and with the gate, side by side on one time scale."""
 
 import math
 from collections.abc import Iterator, Sequence
@@ -22,14 +22,14 @@ _PEAK_SCOPES = {"  control plane": Scope.CONTROL_PLANE, "  workers": Scope.WORKE
 
 @dataclass(frozen=True, slots=True)
 class ChartSide:
-    """One half of the chart: the simulated run in watch mode or in enforce mode."""
+    """One half of the chart: the simulated run in watch mode or with the gate."""
 
     rehearsal: Rehearsal
     frames: tuple[Frame, ...]  # they extend past the end of the run, because the controllers keep working
 
 
 def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehearsal]:
-    """Simulate both modes until the longer run ends. Return the text chart, and the run in enforce mode.
+    """Simulate both modes until the longer run ends. Return the text chart, and the gated run.
 
     The chart has one row per machine, then the most machines down at once and each run's result.
     """

@@ -260,7 +260,7 @@ def _describe_rehearsal(
 
 
 def _describe_assumptions(blueprint: Blueprint) -> str:
-    """Return the clauses that name what a rehearsal in enforce mode leaves out."""
+    """Return the clauses that name what a gated rehearsal leaves out."""
     text = ""
     if blueprint.hooks:
         names: list[str] = []

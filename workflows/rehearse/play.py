@@ -22,7 +22,7 @@ _WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAME
 """A run needs these to hold the Lease, which it must do to remediate, grant permits or count its time across steps."""
 _RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine that is replaced
 _STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
-"""The health check that protects a scenario's replicated volume in enforce mode."""
+"""The health check that protects a scenario's replicated volume in a gated run."""
 _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage", "preconditions")
 _UNSIMULATED_PARAMETERS = ("requiredConditions", "rebootFreed")
 """The run parameters that need objects or controllers which the simulator lacks."""

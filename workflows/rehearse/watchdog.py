@@ -1,6 +1,6 @@
 """End a simulated run that would wait forever.
 
-A real run in enforce mode can wait forever, for example for a check that never passes. A simulation must end, so the
+A real gated run can wait forever, for example for a check that never passes. A simulation must end, so the
 watchdog declares the run *held* once no machine has changed for longer than all the run's timers together.
 """
 

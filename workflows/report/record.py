@@ -113,7 +113,7 @@ class Delay(Document):
 
 
 class Permit(Document):
-    """A permit that enforce mode granted or revoked."""
+    """A permit that a run granted or revoked."""
 
     at: datetime
     granted: bool

@@ -61,7 +61,7 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
     if site.enforces(cluster) or site.backstop_mode:
         parameters["automaticRuns"] = _automatic_runs(site, cluster).value
     if site.enforces(cluster):
-        parameters |= _enforce_mode_parameters(site, cluster)
+        parameters |= _gate_parameters(site, cluster)
     return parameters | _notify_parameters(cluster.notify)
 
 
@@ -75,7 +75,7 @@ def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:
     return AutomaticRuns.TRIGGER if site.has_trigger else AutomaticRuns.NONE
 
 
-def _enforce_mode_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
+def _gate_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     parameters = {}
     has_storage = bool(cluster_storage_entries(site, cluster))
     if probes := site.preconditions_of(cluster).probes_with(storage=has_storage):

@@ -187,12 +187,12 @@ class SiteKeys(ConfigSection):
         return notify.secret
 
     def enforces(self, cluster: Cluster) -> bool:
-        """Return whether a cluster of this site is in enforce mode."""
+        """Return whether a cluster of this site is gated."""
         return self.enforce if cluster.enforce is None else cluster.enforce
 
     @property
     def enforced(self) -> tuple[Cluster, ...]:
-        """The clusters in enforce mode."""
+        """The gated clusters."""
         return tuple(filter(self.enforces, self.clusters))
 
     def reboots_hosts(self, cluster: Cluster) -> bool:
@@ -294,7 +294,7 @@ class SiteKeys(ConfigSection):
     def waits(self) -> bool:
         """Whether the config lets a run wait on purpose.
 
-        With `maxConcurrentClusters`, a run can wait for other clusters. In enforce mode it can wait for heartbeats,
+        With `maxConcurrentClusters`, a run can wait for other clusters. With the gate, it can wait for heartbeats,
         which the `connect` command can enable at any time, without a change to the exported manifests.
 
         If a run can wait, the steps enforce `argo.deadline` instead of Argo, which would also count the waits.

@@ -1,4 +1,4 @@
-"""Enforce mode: may this machine go now? Pure decisions, which an auditor can read in this order.
+"""The gate: may this machine go now? Pure decisions, which an auditor can read in this order.
 
 1. `machines.prediction`: which write each controller will try next, and what it would cost (`Loss`).
 2. `conditions.priority`: one queue for the whole cluster. A removal never waits for one that is behind it.

@@ -148,7 +148,7 @@ def _fits_without_added_machines(counts: BudgetCounts, poll: Poll, lease_state: 
     """Return whether the budget is met without the starting machines that a scale-up since the last run has added."""
     added_count = _count_added_replicas(poll, lease_state)
     starting_count = sum(may_be_starting(machine, poll) for machine in exclude_deleting(counts.not_ready_machines))
-    # In enforce mode the gate stays closed meanwhile, so it is safe to attribute all starting machines to a scale-up.
+    # A gate stays closed meanwhile, so it is then safe to attribute all starting machines to a scale-up.
     explained_count = starting_count if poll.parameters.enforce else min(added_count, starting_count)
 
     excess = len(counts.not_ready_machines) - counts.max_unavailable

@@ -62,7 +62,7 @@ def missing_permissions(
 
 
 def missing_permit_permissions(cluster: Reviewer, parameters: Parameters) -> list[str]:
-    """Return the RBAC permissions on the Cluster's RolloutPermit that a run in enforce mode lacks."""
+    """Return the RBAC permissions on the Cluster's RolloutPermit that a gated run lacks."""
     if not parameters.enforce:
         return []
 
@@ -77,7 +77,7 @@ def is_cluster_unlisted(cluster: Reviewer, parameters: Parameters) -> bool:
     """Return whether this Cluster is missing from the config file, judging by the caller's RBAC permissions.
 
     The generated Role grants access only to the Leases of listed Clusters. Return True if the caller may create Leases
-    but may not access this Cluster's. In enforce mode, always return False.
+    but may not access this Cluster's. With the gate, always return False.
     """
     if parameters.enforce:
         return False

@@ -29,7 +29,7 @@ the rollout.
 QUEUE_TEMPLATE = "queue"  # the template that acquires it, and the step that calls that template
 QUEUE_TEMPLATES = (QUEUE_TEMPLATE, f"{QUEUE_TEMPLATE}-control-plane", f"{QUEUE_TEMPLATE}-workers")
 """All templates that acquire the semaphore. A finished Workflow can also have one for the whole run."""
-ENFORCED_OUTPUT = "enforced"  # of preflight: 1 in enforce mode and 0 in watch mode
+ENFORCED_OUTPUT = "enforced"  # of preflight: 1 with the gate and 0 in watch mode
 SEMAPHORE_CONFIG_MAP = "capi-rollout-semaphore"  # in the runs' namespace
 SEMAPHORE_KEY = "maxConcurrentClusters"  # the key of that ConfigMap that holds the limit
 

@@ -58,7 +58,7 @@ class RuleTraits:
     ends_run: bool = False
     """Waiting cannot resolve this hold. The run ends, so that it releases the cluster's mutex for the next run."""
     ends_run_once_available: bool = False
-    """In enforce mode, the run ends at this rule only after all machines are available again."""
+    """With the gate, the run ends at this rule only after all machines are available again."""
     waits_after_spec_change: bool = False
     """The rule refuses a new run, but does not fail an active run that meets it after a change of the spec."""
     ends_repair_run: bool = False
@@ -315,7 +315,7 @@ GATE_RULES = {
     ),
     "invariant": RuleTraits(),  # a permit would break a safety rule, which is a bug
 }
-"""The rules of enforce mode, by rule ID.
+"""The rules of the gate, by rule ID.
 
 Messages cite these IDs, such as `[quorum]`, to explain why a permit is granted or withheld.
 """

@@ -108,7 +108,7 @@ spec:
   workflowMetadata:
     annotations:
       workflows.argoproj.io/title: "{{workflow.parameters.clusterNamespace}}/{{workflow.parameters.clusterName}}: {{workflow.parameters.scope}}"
-      workflows.argoproj.io/description: "Supervises a rollout within maxConcurrentUnavailable. Enforce mode gates each removal; watch mode fails if too many machines are down."
+      workflows.argoproj.io/description: "Supervises a rollout within maxConcurrentUnavailable. The gate holds each machine until its turn; in watch mode, the run fails if too many are down."
     labels:
       capi-rollout/cluster: "{{workflow.parameters.clusterName}}"
       capi-rollout/namespace: "{{workflow.parameters.clusterNamespace}}"

@@ -67,7 +67,7 @@ spec:
                 capi-rollout/scope: all
               annotations:
                 workflows.argoproj.io/title: "set-by-the-sensor/set-by-the-sensor: all"
-                workflows.argoproj.io/description: "Supervises a rollout within maxConcurrentUnavailable. Enforce mode gates each removal; watch mode fails if too many machines are down."
+                workflows.argoproj.io/description: "Supervises a rollout within maxConcurrentUnavailable. The gate holds each machine until its turn; in watch mode, the run fails if too many are down."
             spec:
               workflowTemplateRef:
                 name: capi-rollout-orchestrator

@@ -21,7 +21,7 @@ def test_triggered_run_has_expected_metadata_template_reference_and_arguments() 
             "annotations": {
                 "workflows.argoproj.io/title": "lab/homelab: all",
                 "workflows.argoproj.io/description": "Supervises a rollout within maxConcurrentUnavailable. "
-                "Enforce mode gates each removal; watch mode fails if too many machines are down.",
+                "The gate holds each machine until its turn; in watch mode, the run fails if too many are down.",
             },
         },
         "spec": {

@@ -33,7 +33,7 @@ def test_submitted_workflow_spec_contains_only_the_template_reference_and_the_ar
                 "capi-rollout/submitted-by": whoami(),
                 "workflows.argoproj.io/title": "default/homelab: workers",
                 "workflows.argoproj.io/description": "Supervises a rollout within maxConcurrentUnavailable. "
-                "Enforce mode gates each removal; watch mode fails if too many machines are down.",
+                "The gate holds each machine until its turn; in watch mode, the run fails if too many are down.",
             },
         },
         "spec": {

@@ -4,7 +4,7 @@ The gate has three parts: an admission policy for each namespace, and a binding 
 Their existence does not prove that it works, so `doctor` also sends a probe: a dry-run write that the policy must
 reject.
 
-Exempt pools and open overrides need no permit. A cluster that has left enforce mode must have no binding.
+Exempt pools and open overrides need no permit. A cluster that has changed to watch mode must have no binding.
 """
 
 from collections.abc import Callable, Iterator
@@ -101,7 +101,7 @@ def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[Resu
 
 
 def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Check that the applied WorkflowTemplate has the cluster in enforce mode too."""
+    """Check that the applied WorkflowTemplate has the gate for the cluster too."""
     template = facts.get(WORKFLOW_TEMPLATE_KIND, facts.site.argo.namespace, WORKFLOW_TEMPLATE)
     if not template:
         return  # the check `template` reports a missing WorkflowTemplate

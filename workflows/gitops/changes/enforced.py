@@ -1,4 +1,4 @@
-"""Predict from git which clusters are in enforce mode when a commit is applied.
+"""Predict from git which clusters are gated when a commit is applied.
 
 A gap is a pool that its cluster's gate does not hold. It contradicts the config if the pool is meant to be held.
 """
@@ -20,9 +20,9 @@ from workflows.live.insight import Insight, Level
 def find_gated_clusters(
     after: Tree, before: Tree, gaps: Mapping[ClusterKey, list[GateGap]]
 ) -> dict[ClusterKey, tuple[str, ...]]:
-    """Return the `workerOrder` setting of each cluster that is in enforce mode both before and after the commits.
+    """Return the `workerOrder` setting of each cluster that is gated both before and after the commits.
 
-    If the commits themselves turn on enforce mode for a cluster, it is left out: its rollout could start before its
+    If the commits themselves turn on the gate for a cluster, it is left out: its rollout could start before its
     gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
     """
     gated_throughout = _clusters_with_gate(after) & _clusters_with_gate(before)

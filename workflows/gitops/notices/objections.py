@@ -35,7 +35,7 @@ def distinct_findings(
 ) -> list[VerifyFinding]:
     """Return each finding once, and lower to warnings the errors that a gate makes harmless.
 
-    The keys of `gated` are the clusters in enforce mode. `exempt` has the exempt pools of each cluster.
+    The keys of `gated` are the gated clusters. `exempt` has the exempt pools of each cluster.
     """
     postponed_pools: set[str] = set()
     for cluster_key in gated:
@@ -54,7 +54,7 @@ def distinct_findings(
 def _postponed_pools(changes: list[PoolChange], exempt: tuple[str, ...]) -> list[str]:
     """Return the changed MachineDeployments with an unsupported strategy, if another changed pool can roll out.
 
-    In enforce mode, a run rolls out the other pools first, and only then rejects these.
+    With the gate, a run rolls out the other pools first, and only then rejects these.
     """
     unsupported = []
     can_other_pool_go_first = False

@@ -58,7 +58,7 @@ def _pool_findings(tree: Tree, applier: Applier, manifest: Object, pool: Object)
     """Yield findings about a pool's rollout strategy and size.
 
     Pools that are exempt from the gate are checked only for malformed fields. A MachineDeployment's OnDelete strategy
-    is a warning in enforce mode, and an error otherwise.
+    is a warning with the gate, and an error otherwise.
 
     `manifest` defines the pool: it is the pool itself, or a Cluster with a `spec.topology`.
     """

@@ -1,4 +1,4 @@
-"""The notices of enforce mode: why the gate holds each pool, and which machine goes next.
+"""The notices of the gate: why it holds each pool, and which machine goes next.
 
 The CLI computes the same plan as a run: one `PoolGatePlan` for each pool with pending removals. `report_gate_state`
 words that plan as findings, and this module decides which of them to show, and at which level. Only the active run's

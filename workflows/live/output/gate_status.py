@@ -86,7 +86,7 @@ class UngatedPool(Document):
 
 
 class GateStatus(Document):
-    """The admission gate of enforce mode."""
+    """The admission gate."""
 
     state: Liveness
     reason: str

@@ -90,7 +90,7 @@ def _old_and_target_versions(snapshot: Snapshot) -> tuple[tuple[str, ...], tuple
 
 
 def _sorted_machines(poll: Poll) -> Iterable[Machine]:
-    """Return the machines. In enforce mode the outdated ones come last, in the order in which they will be replaced."""
+    """Return the machines. With the gate, the outdated ones come last, in the order in which they will be replaced."""
     outdated: list[Machine] = []
     if poll.snapshot.gate:
         for pool in pools_in_order(poll):

@@ -1,4 +1,4 @@
-"""The exported objects of enforce mode: the RolloutPermit CRD, the admission policies, and their installation order.
+"""The exported objects of the gate: the RolloutPermit CRD, the admission policies, and their installation order.
 
 `validations` and `health_checks` say what the gate admits. `guards/simulator/admission.py` is an independent copy, so
 change both, and add a row to `tests/support/admission/table.py`, which runs against both. `policy` wraps the rules into

@@ -1,4 +1,4 @@
-"""Argo CD health checks for enforce mode.
+"""Argo CD health checks for gated clusters.
 
 The gate's state appears in an object's health message but does not change its health status. A rollout that waits at
 the gate therefore never blocks a sync wave.
@@ -77,7 +77,7 @@ end
 """Lua that tests whether a pool's scale-down is held. The key `*` stands for all pools, and `!NAME` excludes one."""
 
 MAX_CLUSTER_HINTS = 50
-"""With more clusters in enforce mode, all share one hint, because Argo CD's settings must fit into argocd-cm."""
+"""With more gated clusters, all share one hint, because Argo CD's settings must fit into argocd-cm."""
 _CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 """The Lua expression for NAMESPACE/NAME of the cluster that the checked object belongs to."""
 
@@ -85,7 +85,7 @@ _CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
 def build_health_checks(site: Site) -> dict[Kind, str]:
     """Return the Lua code of the Argo CD health checks, by kind.
 
-    The names of the clusters in enforce mode are written into that code, because a health check can read only the one
+    The names of the gated clusters are written into that code, because a health check can read only the one
     object that it checks.
     """
     non_talos_kinds = set()
@@ -107,7 +107,7 @@ def build_health_checks(site: Site) -> dict[Kind, str]:
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
     """Wrap a Lua health check, so that its message says how to start a run while the gate holds machines.
 
-    The hint is only for a pool in enforce mode that has machines left to remove, and is neither paused nor exempt.
+    The hint is only for a gated pool that has machines left to remove, and is neither paused nor exempt.
     """
     scope = Scope.WORKERS if kind == MACHINE_DEPLOYMENT else Scope.ALL
     check_function = f"local function check()\n{indent(check, '  ')}end\n"
@@ -146,7 +146,7 @@ def _generic_hint(site: Site, scope: Scope) -> str:
 
 
 def _hints_table(site: Site, scope: Scope) -> str:
-    """Return Lua that defines the hint of each cluster in enforce mode, by NAMESPACE/CLUSTER."""
+    """Return Lua that defines the hint of each gated cluster, by NAMESPACE/CLUSTER."""
     rows = ""
     for cluster in site.enforced:
         hint = _format_hint(site, cluster.namespace, cluster.name, scope)

@@ -40,7 +40,7 @@ _NEVER_PRUNED = {
 
 
 def build_gate_files(site: Site) -> dict[str, list[Manifest]]:
-    """Return the admission gate's manifests, keyed by file name. Empty if no cluster is in enforce mode."""
+    """Return the admission gate's manifests, keyed by file name. Empty if no cluster is gated."""
     if not site.enforced:
         return {}
 
@@ -123,7 +123,7 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
 
 
 def _gate_policy(site: Site, namespace: str) -> Manifest:
-    """Return the admission policy that gates all of a namespace's clusters in enforce mode."""
+    """Return the admission policy for all of a namespace's gated clusters."""
     clusters = list(filter(site.enforces, site.clusters_in(namespace)))
     control_plane_kinds = {}
     gated_deletes: list[GatedDelete] = []

@@ -63,7 +63,7 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     holds_scale_downs: bool = False,
     core_user: str | None = None,
 ) -> Manifest:
-    """Return the spec of the ValidatingAdmissionPolicy that gates one namespace's clusters in enforce mode.
+    """Return the spec of the ValidatingAdmissionPolicy for one namespace's gated clusters.
 
     `control_planes` maps each cluster whose control plane is gated to the kinds that it may have. `exempt` lists
     the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME. `deletes` describes the providers

@@ -255,7 +255,7 @@ def scale_binding_spec(namespace: str) -> Manifest:
     """Return the spec of the binding for the admission policy that limits scale-downs.
 
     One binding covers all protected clusters of a namespace. It allows a scale-down if there is no RolloutPermit, as in
-    watch mode. This is also safe in enforce mode, where the gate blocks all machine removals if the RolloutPermit is
+    watch mode. This is also safe with the gate, which blocks all machine removals if the RolloutPermit is
     missing.
     """
     selector = {"matchExpressions": [{"key": BUDGET_LABEL, "operator": "Exists"}]}

@@ -59,7 +59,7 @@ _COMMENTS = {
     "backstop": "Compares each Cluster with its record: starts the run that is due, or notifies.",
     "backstop-ping": "Pings the outside service, unless a step has failed or left something unannounced.",
 }
-"""The comment above each template in enforce mode, by the template's name."""
+"""The comment above each template of a gated run, by the template's name."""
 
 _WATCH_MODE_COMMENTS = _COMMENTS | {
     **_expand_for_scopes({"{}": "Watches the {}, and fails if too many are down. Holds nothing back."}),
@@ -80,7 +80,7 @@ _LEGEND_BY_MARKER = {
 def template_comments(manifest: Manifest) -> dict[str, str]:
     """Return the comment above each template of an exported WorkflowTemplate, by name."""
     names = [template["name"] for template in manifest["spec"]["templates"]]
-    is_enforcing = ROUNDS_TEMPLATE in names  # only enforce mode has rounds
+    is_enforcing = ROUNDS_TEMPLATE in names  # only a gated run has rounds
     comments = _COMMENTS if is_enforcing else _WATCH_MODE_COMMENTS
     return {name: _comment_for(name, comments) for name in names}
 

@@ -1,6 +1,6 @@
 """The Argo templates that check the cluster, and roll out the control plane or the workers.
 
-In enforce mode, one step (the supervisor) grants the permits to remove machines. In parallel, a group of steps for
+With the gate, one step (the supervisor) grants the permits to remove machines. In parallel, a group of steps for
 each machine (a round) runs its hooks and displays its progress in the Argo UI. Further steps make the run wait, such
 as for an approval or for the `maxConcurrentClusters` semaphore.
 
@@ -16,7 +16,7 @@ For the workers of a site with approvals, the templates call each other like thi
 
 `build_scope_templates` builds only as much of this tree as the site needs:
 
-- If no cluster is in enforce mode, the supervisor alone.
+- If no cluster is gated, the supervisor alone.
 - If a run can neither queue for the semaphore nor wait, `supervise-workers` without its preflight.
 - Otherwise `roll-workers`. It has its last two steps only if a run can wait (`site.suspends`).
 
@@ -161,7 +161,7 @@ def _build_scope_template(site: Site, supervisor: Script, shared: SharedTemplate
 
 
 def _mode_condition(site: Site, *, enforced: bool) -> str | None:
-    """Return the `when` condition for enforce mode or watch mode. Without a queue, both take the same step."""
+    """Return the `when` condition for a gated run or for watch mode. Without a queue, both take the same step."""
     if not site.max_concurrent_clusters:
         return None
     comparison = "!=" if enforced else "=="
@@ -222,7 +222,7 @@ def _build_supervision_template(site: Site, supervisor: Script, shared: SharedTe
 def _add_supervisor_and_rounds(
     supervision: Steps, supervisor: Script, rounds: Steps, round_sequence_id: str, condition: str | None = None
 ) -> None:
-    """Add the two parallel steps. Both run only if `condition` holds, and the rounds only in enforce mode."""
+    """Add the two parallel steps. Both run only if `condition` holds, and the rounds only with the gate."""
     with supervision.parallel():
         Step(name="supervise", template=supervisor, when=expression_tag(condition) if condition else None)
         Step(

@@ -9,8 +9,7 @@ describes the container. A step returns its results as files in `OUTPUTS_FOLDER`
 Every Secret volume is optional. Kubernetes would not start a pod whose required Secret is missing, and the step could
 then not report the problem. A check without its Secret fails, and the run can still replace a broken machine.
 
-The input `contract` is the version of the interface between the WorkflowTemplate and the image. A site with a cluster
-in enforce mode asks for a higher one, so that an image that is too old for that mode refuses the run.
+The input `contract` is the version of the interface between the WorkflowTemplate and the image.
 """
 
 from collections.abc import Iterable

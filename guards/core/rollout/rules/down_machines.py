@@ -65,7 +65,7 @@ def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:
 
 
 def may_recover(machine: Machine, poll: Poll) -> bool:
-    """Return whether a run in enforce mode should wait for this unavailable machine instead of failing.
+    """Return whether a gated run should wait for this unavailable machine instead of failing.
 
     It waits if the machine failed only recently, or if the pool has more machines than replicas and can spare it.
     Waiting is safe because the gate blocks removals meanwhile.

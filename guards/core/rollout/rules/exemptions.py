@@ -1,6 +1,6 @@
 """Remove or flag, in the snapshot, the pools that the run does not roll out.
 
-These are exempt pools and, in enforce mode, worker pools whose strategy is OnDelete or unsupported.
+These are exempt pools and, with the gate, worker pools whose strategy is OnDelete or unsupported.
 """
 
 from dataclasses import replace
@@ -14,7 +14,7 @@ from guards.shared.canary import pool_key
 def with_exemptions(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return a snapshot in which the pools that the run does not roll out are omitted or marked. This is idempotent.
 
-    An exempt worker pool is omitted, and an exempt control plane is marked as exempt. In enforce mode, the machines of
+    An exempt worker pool is omitted, and an exempt control plane is marked as exempt. With the gate, the machines of
     an OnDelete worker pool are marked as up to date, and a worker pool with an unsupported strategy gets an explanation
     in `unsupported_strategy_reason`.
     """

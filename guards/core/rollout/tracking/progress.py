@@ -275,7 +275,7 @@ def _latest_awaited_progress(poll: Poll, scope: Scope) -> Progress:
 def scopes_to_await(poll: Poll, scope: Scope) -> tuple[Scope, ...]:
     """Return the scopes (control plane, workers) that the rollout of `scope` may have to wait for, including itself.
 
-    Workers always wait for the control plane. In enforce mode, the control plane waits for the workers if they share an
+    Workers always wait for the control plane. With the gate, the control plane waits for the workers if they share an
     unavailability budget, or if a worker is still being replaced. The result may include a scope that this run does not
     roll out.
     """
