@@ -172,6 +172,21 @@ def test_backstop_does_not_release_a_replacement_whose_check_has_not_passed(inst
     assert is_kept(site, "w-4")
 
 
+@pytest.mark.parametrize("removals", [1, 3], ids=["first machine", "last machine"])
+def test_advised_run_ends_the_hold_of_a_replacement_that_a_terminated_run_has_left(install, removals):
+    site = checked(install)
+    add_check(site, lambda: True)
+    site.push("w")
+    site.submit()
+    site.until_removed(removals).terminate()
+    site.live(HOUR)
+    follow(site, remedy_with(site, "--after-machine"))
+    settle(site)
+    faults.cut_power(site, "w-4")
+    site.live(PASS)
+    assert not is_kept(site, "w-4")
+
+
 def test_backstop_does_not_release_a_worker_that_came_back_only_briefly(install):
     site = with_dead_successor(install)
     site.live(HOUR)
