@@ -26,7 +26,8 @@ def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
     for cluster in clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
+        if name in facts.undrained_workloads:  # `install` omits a cluster that awaits `connect`
+            yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
 
 
 def _check_undrained(site: Site, cluster: Cluster, undrained: ControlPlaneWorkloads) -> ResultRow:
