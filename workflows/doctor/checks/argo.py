@@ -190,6 +190,9 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
         setting_rows.append(ResultRow(effect.severity, message, controller.format_edit_command(effect.path)))
     environment_rows = list(_check_environment(controller))
     rows = [*setting_rows, *environment_rows]
+    if template and get_str(spec, "onExit") and not get_str(template, "spec", "onExit"):
+        message = f"{describe_object(template)} has no exit handler, so runs inherit the default onExit"
+        rows.append(failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}"))
 
     message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
     if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):
