@@ -196,7 +196,8 @@ def test_pools_that_need_no_permits_are_named_and_are_no_fault(run, installed):
 
 def test_evidence_that_cannot_be_read_is_named(run, installed):
     installed("talos").replies["/apis/apps/v1/deployments"] = status(403, "no")
-    assert [insight["rule"] for insight in document(run, "status")["insights"]] == ["gate"]
+    rules = [insight["rule"] for insight in document(run, "status")["insights"]]
+    assert rules == ["gate", "local-volume"], "the cluster is not connected, so its volumes are unknown too"
 
 
 def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, installed, folder):

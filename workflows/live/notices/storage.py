@@ -66,7 +66,8 @@ def unaccounted_volume_notices(cluster: ManagementCluster, situation: Situation)
     """Yield the questions about volumes that the next run would ask. An active run reports its own."""
     for outcome in _volume_outcomes(cluster, situation, evaluates_all_pools=True):
         if outcome.status is Status.UNKNOWN:
-            yield Insight(level=Level.INFO, what=f"Whether every volume is accounted for is unknown: {outcome.message}")
+            what = f"Whether every volume is accounted for is unknown: {outcome.message}"
+            yield Insight(level=Level.INFO, what=what, rule=outcome.rule)
         elif outcome.rule == "unguarded-volume":
             yield unguarded_volume_notice(Level.WARNING, outcome)
 
