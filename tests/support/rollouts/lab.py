@@ -224,9 +224,13 @@ class Lab(Observed):
         permit_edits.patch(self, **kept)
 
     def restore_with_new_uids(self) -> None:
-        """Give every Cluster API object a new UID, as a restore from a backup does."""
+        """Give every Cluster API object a new UID, as a restore from a backup does.
+
+        A template's owner reference follows: `clusterctl move` rewrites it, as does a Talos provider's reconcile.
+        """
         kinds = ("Cluster", "TalosControlPlane", "MachineDeployment", "MachineSet", "Machine", "TalosConfig")
-        for record in (each for kind in (*kinds, "MetalMachine") for each in self.records_of_kind(kind)):
+        kinds += ("MetalMachine", "MetalMachineTemplate")
+        for record in (each for kind in kinds for each in self.records_of_kind(kind)):
             record.uid = self.make_uid(record.kind, f"{record.name}/restored")
             self.touch(record)
 
