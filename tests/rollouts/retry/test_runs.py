@@ -7,7 +7,7 @@ import pytest
 from guards.simulator import etcd_faults, faults
 from tests.rollouts.repair.outage import CLOSED_WINDOW, Outage
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, correct, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, reverted, stalled
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
@@ -170,12 +170,20 @@ def test_two_retries_go_one_after_the_other_with_a_budget_of_two():
     assert all(sum(map(each.before.shortfall, pools)) == 0 for each in world.history.departures[-2:])
 
 
-@GUARDS
-def test_retry_goes_before_the_control_plane(guard):
-    world = reverted(**guard)
+def test_retry_goes_before_the_control_plane():
+    world = reverted(**ONLY_A_HOOK)  # the hook fails the first run, so nobody stops it
     correct(world, "cp")
     world.run("--machine a-3").succeeded()
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
+
+
+def test_retry_after_a_stop_leaves_the_control_plane_to_the_next_submit():
+    world = reverted()
+    correct(world, "cp")
+    world.run("--machine a-3").refused("stopped")
+    assert world.removed == ["a-1", "a-3"]
+    world.run().succeeded()
+    assert world.removed[2:] == ["cp-1", "cp-2", "cp-3"]
 
 
 def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating_workers():
