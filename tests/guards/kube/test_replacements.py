@@ -52,7 +52,7 @@ def with_entry(**changes: Any) -> dict[str, Any]:
 
 def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fields() -> None:
     written = serialize_replacement_records(RECORDS)
-    assert written == STATUS | {"workloads": {}}
+    assert written == STATUS | {"workloads": {}, "lastCopies": [], "released": []}  # each clears what was stored
     assert type(written["replacements"]["cp-1"]["cause"]) is str
     assert format_timestamp(None) is None
 

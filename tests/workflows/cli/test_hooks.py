@@ -87,8 +87,6 @@ def test_plan_lists_the_hooks(run: Run, cluster: Installation) -> None:
 def test_doctor_reports_no_problem_if_the_configured_hooks_are_installed(run: Run, cluster: Installation) -> None:
     assert [line.split()[1] for line in run("doctor").stdout.splitlines() if line[0] not in "✔ "] == [
         "connection",
-        "workloads",
-        "node-test",
         "undrained",
         "notify",
         "backstop",

@@ -31,9 +31,6 @@ def warnings(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("command", "flag"),
     [
-        (SUBMIT, "--repair-after 5m"),
-        (f"{SUBMIT} --all", "--repair-after 5m"),
-        (SUBMIT, "--machine w-1"),
         (SUBMIT, "--machine ,"),
         (SUBMIT, "--remediate reboot"),
         (SUBMIT, "--allow-talos-admin"),
@@ -49,9 +46,17 @@ def test_flag_without_effect_gets_a_warning(warnings, command, flag):
 
 
 @pytest.mark.parametrize(
+    ("command", "flag"),
+    [(SUBMIT, "--repair-after 5m"), (f"{SUBMIT} --all", "--repair-after 5m"), (SUBMIT, "--machine w-1")],
+)
+def test_flag_that_needs_the_gate_gets_a_warning_in_watch_mode(warnings, command, flag):
+    assert f"{flag.split()[0]} has no effect" in warnings(f"{command} {flag}", enforce=False)
+
+
+@pytest.mark.parametrize(
     ("flags", "keys"),
     [
-        ("--repair-after 5m --machine w-1", {"enforce": True}),
+        ("--repair-after 5m --machine w-1", {}),
         ("--remediate reboot", {"remediation": {"enabled": True}}),
         ("--cluster unlisted --repair", {}),
         ("--workers-timeout 2h", {}),
@@ -70,7 +75,7 @@ def test_export_names_the_waivers_that_it_cannot_match(warnings):
 
 
 def test_export_reports_a_worker_order_in_watch_mode(warnings):
-    assert "workerOrder of default/lab has no effect" in warnings("export", {"workerOrder": ["a"]})
+    assert "workerOrder of default/lab has no effect" in warnings("export", {"workerOrder": ["a"]}, enforce=False)
 
 
 @pytest.mark.parametrize(

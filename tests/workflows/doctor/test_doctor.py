@@ -45,8 +45,9 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
     doctor: Run, cluster: Installation, folder: Path
 ) -> None:
     config = folder / "rollout.yaml"
-    config.write_text(config.read_text().replace("backstop: false", "backstop: true") + "notify: {receiver: ntfy}\n")
-    config.write_text(config.read_text() + "preconditions: {workloads: true, nodeTest: false}\n")
+    text = config.read_text().replace("backstop: false", "backstop: true")
+    text = text.replace("workloads: false", "workloads: true, nodeTest: false")
+    config.write_text(text + "notify: {receiver: ntfy}\n")
     cluster.apply(load(config))
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "capi-rollout-notify", "namespace": "argo"}}
     cluster.objects.append(secret | {"data": {"url": "eA=="}})

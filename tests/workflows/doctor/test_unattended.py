@@ -165,6 +165,9 @@ def test_recorded_generation_is_no_lost_event(make_pass, doctor, cluster):
 
 
 def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder):
+    # The exit code must depend on this check alone, and this cluster is not connected.
+    needing_access = dict.fromkeys(("disruptionBudgets", "localVolumes", "workloads"), False)
+    cluster.apply(configured(folder, protect=False, preconditions=needing_access))
     code, (ping, nobody) = problems(doctor, "notify")
     assert (code, "argo/ping" in ping, "default/homelab" in nobody) == (3, True, True)
     store(cluster, "ping", "url", "https://example.org")

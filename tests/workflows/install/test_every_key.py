@@ -13,6 +13,7 @@ import yaml
 
 from guards.exits import Exit
 from guards.kube.argo.applied import read_installed_parameters
+from tests.support.admission.comparison import assert_holds_other_providers_too
 from tests.support.cli.installation import Installation
 from tests.support.storage.cloudnativepg import World, serve
 from tests.support.verify.trees import committed, report
@@ -80,6 +81,16 @@ def harmless(lab):
     assert lab.what_protects() == lab.safety
 
 
+def holds_every_provider(lab):
+    lab.apply()
+    (parts, settings, steps), (safe_parts, safe_settings, safe_steps) = lab.what_protects(), lab.safety
+    ((policy, safe_policy),) = (pair for pair in zip(parts, safe_parts, strict=True) if pair[0] != pair[1])
+    assert_holds_other_providers_too(policy["spec"], safe_policy["spec"])
+    assert "controlPlaneProvider" not in settings, "a run detects it"
+    assert (settings | {"controlPlaneProvider": "talos"}, steps) == (safe_settings, safe_steps)
+    assert lab.status()["gate"]["state"] == "live"
+
+
 def rejected(lab):
     with pytest.raises(SiteError):  # so nothing is exported
         load("rollout.yaml")
@@ -143,7 +154,7 @@ VERDICTS = {
     "clusters": [(REMOVED, rejected)],
     "clusters.name": [(REMOVED, rejected), ("other", no_such_cluster)],
     "clusters.namespace": [(REMOVED, harmless), ("other", no_such_cluster)],
-    "clusters.controlPlaneProvider": [(REMOVED, harmless), ("kubeadm", gate_down), ("other", gate_down)],
+    "clusters.controlPlaneProvider": [(REMOVED, holds_every_provider), ("kubeadm", gate_down), ("other", gate_down)],
     "clusters.infrastructure": [(REMOVED, harmless)],
     "clusters.infrastructure.version": [(REMOVED, rejected), ("v1", harmless)],
     "clusters.infrastructure.machines": [(REMOVED, rejected), ("OtherMachine", rejected)],

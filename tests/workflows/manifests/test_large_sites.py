@@ -66,7 +66,8 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
     alerts = {(each.namespace, f"capi-rollout.attention.{each.name}"): 2 for each in site.clusters}
     of_backstop = {("argo", config_map["metadata"]["name"]): 1 for config_map in settings.config_maps(site)}
     of_backstop["argo", "capi-rollout-orchestrator"] = 1
-    records = {(cluster.namespace, f"capi-rollout-{cluster.name}"): 2 * 3 + 2 for cluster in site.clusters}
+    # Two accounts of runs and the backstop each have a rule for the Lease, the RolloutPermit and its status.
+    records = {(cluster.namespace, f"capi-rollout-{cluster.name}"): 3 * 3 for cluster in site.clusters}
     assert granted == records | alerts | of_backstop
     rules = [rule for each in found["PrometheusRule"] for rule in each["spec"]["groups"][0]["rules"]]
     assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == 1000

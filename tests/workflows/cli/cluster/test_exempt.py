@@ -146,7 +146,7 @@ def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exe
 ) -> None:
     (container,) = installed.the("Deployment", "cacppt")["spec"]["template"]["spec"]["containers"]
     container["image"] = container["image"].replace("0.5.13", "0.5.12")
-    assert list(problems(run)) == ["connection", "workloads", "node-test", "undrained", "notify", "backstop"]
+    assert list(problems(run)) == ["connection", "undrained", "notify", "backstop"]
 
 
 @pytest.mark.usefixtures("installed")
