@@ -66,6 +66,7 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
     alerts = {(each.namespace, f"capi-rollout.attention.{each.name}"): 2 for each in site.clusters}
     of_backstop = {("argo", config_map["metadata"]["name"]): 1 for config_map in settings.config_maps(site)}
     of_backstop["argo", "capi-rollout-orchestrator"] = 1
+    of_backstop["argo", "capi-rollout-backstop"] = 2  # it and the runs read its CronWorkflow
     # Two accounts of runs and the backstop each have a rule for the Lease, the RolloutPermit and its status.
     records = {(cluster.namespace, f"capi-rollout-{cluster.name}"): 3 * 3 for cluster in site.clusters}
     assert granted == records | alerts | of_backstop
