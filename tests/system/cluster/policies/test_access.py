@@ -38,6 +38,7 @@ RUNS, CLUSTERS = "rights-runs", "rights-clusters"
 MACHINES = ((INFRA_GROUP, "devmachines"),)
 LEASES = (lease_name("homelab"),)
 POLLED = TALOS_CONTROL_PLANE, infrastructure_kind("DevMachine", INFRA_GROUP, "v1beta2")
+TEMPLATE_OWNERS = RbacRule(INFRA_GROUP, ("devmachinetemplates",), verbs=("get",))
 TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (RUNNER, CLUSTERS): cluster_rbac_rules(MACHINES, LEASES),
     (RUNNER, RUNS): RUN_RULES,
@@ -47,9 +48,12 @@ TABLE: dict[tuple[str, str], tuple[RbacRule, ...]] = {
     (SENSOR, RUNS): SENSOR_RULES,
     (EVENT_SOURCE, CLUSTERS): EVENT_SOURCE_RULES,
     (EVENT_SOURCE, RUNS): (),
-    (BACKSTOP, CLUSTERS): backstop_rbac_rules(POLLED, LEASES, ()),
+    (BACKSTOP, CLUSTERS): (*backstop_rbac_rules(POLLED, LEASES, ()), TEMPLATE_OWNERS),
     (BACKSTOP, RUNS): (*BACKSTOP_RUN_RULES, *BACKSTOP_START_RULES),
-    (DRILL, CLUSTERS): select_read_only_rules(cluster_rbac_rules(MACHINES, (), providers=(TALOS_CONTROL_PLANE,))),
+    (DRILL, CLUSTERS): (
+        *select_read_only_rules(cluster_rbac_rules(MACHINES, (), providers=(TALOS_CONTROL_PLANE,))),
+        TEMPLATE_OWNERS,
+    ),
     (DRILL, RUNS): DRILL_RULES,
 }
 TALOS = f"/apis/controlplane.cluster.x-k8s.io/v1alpha3/namespaces/{CLUSTERS}/taloscontrolplanes"

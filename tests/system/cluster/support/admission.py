@@ -47,7 +47,7 @@ class Gate:
     ) -> None:
         self._client = DynamicClient(config.new_client_from_config(str(management.kubeconfig)))
         self.group, self.namespace = group, f"policy-{uuid4().hex[:8]}"
-        document = load(SITE).model_dump(by_alias=True)
+        document = load(SITE).model_dump(by_alias=True) | {"controlPlaneProvider": None}
         base = {"namespace": self.namespace, "infrastructure": document["clusters"][0]["infrastructure"]}
         clusters = [base | {"name": name, "enforce": name != "watched"} for name in ("a", "b", "watched")]
         clusters = [each | keys.get(each["name"], {}) for each in clusters]
