@@ -30,7 +30,7 @@ from guards.core.requests.admission import (
 )
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.next_start import predict_start
-from guards.core.requests.notices import BackstopNotice, with_delivery
+from guards.core.requests.reminders import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW

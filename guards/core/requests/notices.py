@@ -2,11 +2,6 @@
 
 A run that polls sends its own notifications, and the backstop covers the time in which none does.
 
-News is announced at the next pass, and only repeats are limited. For that, the Cluster's request record stores when
-each topic, each cause and each recovery from a cause was last sent. A notice is due if one of its parts has not been
-sent for a day, or for a week if the wait is deliberate. A recovery clears its cause, so that a relapse is news again. A
-machine that flaps thus causes three messages a day: it has failed, it has recovered, and it has failed again.
-
 Beside its causes, each notice has a topic, by which repeated notices are recognized:
 
 - `ENDED_TOPIC`: the last run ended early, and has reported this work itself.
@@ -15,25 +10,21 @@ Beside its causes, each notice has a topic, by which repeated notices are recogn
 - `HELD_TOPIC`: any other work that has no run, such as a later commit.
 """
 
-from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.explain.certificates import describe_due_expiry
-from guards.core.explain.deletions import find_stuck_deletions
 from guards.core.explain.other_runs import findings_with_start
 from guards.core.explain.remedies import down_machine_remedies, offered_repair_runs
 from guards.core.explain.stopped_pools import without_ordinary_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import describe_owed
-from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.replacements.baselines import revert_commit_remedy
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.lease_state import LeaseState
-from guards.core.poll import Poll, find_unavailable_machines, is_recently_created, timestamp_age
+from guards.core.poll import Poll
 from guards.core.request_record import (
     ENDED_TOPIC,
     HELD_TOPIC,
@@ -41,13 +32,14 @@ from guards.core.request_record import (
     Ending,
     RequestRecord,
     are_specs_unchanged,
-    with_notification,
 )
 from guards.core.requests.baseline import is_before
 from guards.core.requests.blocked_sync import with_blocked_sync_advice
 from guards.core.requests.continuation import have_specs_settled
+from guards.core.requests.machine_problems import UNREACHABLE_CAUSE, describe_problems, find_machine_problems
 from guards.core.requests.next_start import predict_start
-from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX, find_workload_problems, stop_topic, workloads_cause
+from guards.core.requests.reminders import BackstopNotice, announced_causes
+from guards.core.requests.stop_notices import find_workload_problems, stop_topic, workloads_cause
 from guards.core.requests.stops import describe_stop, has_lasting_effect, held_pools, is_all_work_stopped
 from guards.core.rollout.messages.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.core.rollout.preflight import preflight
@@ -55,20 +47,15 @@ from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.rules.stopping import is_left_to_next_run, replacements_to_finish
-from guards.core.rollout.tracking.attention import REMINDER_INTERVAL, are_all_available, is_halted
+from guards.core.rollout.tracking.attention import are_all_available, is_halted
 from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.core.wording import join_truncated
 from guards.exits import Exit
-from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
-from guards.shared.values import Ready
 
-_UNREACHABLE_CAUSE = "unreachable"
-_MAX_MACHINE_CAUSES = 20
-"""How many unavailable machines are causes of their own. Causes are stored in the Lease, whose size is limited."""
 MAX_LEASE_SILENCE = timedelta(minutes=15)
 """How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
 _START_GRACE = timedelta(minutes=40)
@@ -78,7 +65,6 @@ The value leaves room for two more passes of the backstop within an hour.
 """
 _NEXT_COMMAND_GRACE = timedelta(minutes=3)
 """How long after a stop its operator is not paged about the machines, because a repair begins with a stop."""
-_WEEKLY_REMINDER = timedelta(days=7)
 
 _REFUSED = "refused"
 _ENDING_TEXTS = {
@@ -91,18 +77,6 @@ _ENDING_TEXTS = {
 
 
 @dataclass(frozen=True, slots=True)
-class BackstopNotice:
-    """A notification that the backstop may send."""
-
-    topic: str  # the key under which the request record stores when this notice was last sent
-    findings: tuple[Finding, ...]
-    is_deliberate: bool = False  # a person has chosen this state, so it pages nobody and is repeated only weekly
-    causes: tuple[str, ...] = ()  # what keeps the rollout from going on, such as `down w-1`; these are stored
-    ended_causes: tuple[str, ...] = ()  # the announced causes that are over, if the rollout could now go on
-    repeats_daily: bool = False  # even though it is deliberate
-
-
-@dataclass(frozen=True, slots=True)
 class UnfinishedRun:
     """A Workflow of the Cluster that is queued or running."""
 
@@ -111,50 +85,6 @@ class UnfinishedRun:
     is_pending: bool
     is_queued_for_semaphore: bool  # it waits for its turn under `maxConcurrentClusters`
     last_activity_at: datetime  # when its latest step began, or else when it was created
-
-
-def is_notice_due(notice: BackstopNotice, record: RequestRecord, now: datetime) -> bool:
-    """Return whether the notice has news, or was sent long enough ago for a reminder."""
-
-    def is_due(topic: str, interval: timedelta) -> bool:
-        sent_at = record.notified_at_by_topic.get(topic)
-        # If the clock has been set back, `sent_at` can be far in the future.
-        return sent_at is None or abs(now - sent_at) >= interval
-
-    if any(is_due(f"{RECOVERED_TOPIC} {cause}", REMINDER_INTERVAL) for cause in notice.ended_causes):
-        return True
-    interval = _WEEKLY_REMINDER if notice.is_deliberate and not notice.repeats_daily else REMINDER_INTERVAL
-    return any(is_due(topic, interval) for topic in (notice.topic, *_cause_topics(notice.causes)))
-
-
-def with_delivery(record: RequestRecord, notice: BackstopNotice, now: datetime) -> RequestRecord:
-    """Return the record after the notice has been sent."""
-    ended = _cause_topics(notice.ended_causes)
-    sent = {topic: at for topic, at in record.notified_at_by_topic.items() if topic not in ended}
-    if notice.topic.startswith(STOP_TOPIC_PREFIX):  # each commit has such a topic
-        sent = {topic: at for topic, at in sent.items() if not topic.startswith(STOP_TOPIC_PREFIX)}
-    record = without_old_topics(replace(record, notified_at_by_topic=sent), now)
-    recoveries = [f"{RECOVERED_TOPIC} {cause}" for cause in notice.ended_causes]
-    for topic in (notice.topic, *_cause_topics(notice.causes), *recoveries):
-        record = with_notification(record, topic, now)
-    return record
-
-
-def without_old_topics(record: RequestRecord, now: datetime) -> RequestRecord:
-    """Return the record without the notifications that were sent a week ago or earlier."""
-    sent = record.notified_at_by_topic
-    recent = {topic: sent_at for topic, sent_at in sent.items() if abs(now - sent_at) < _WEEKLY_REMINDER}
-    return replace(record, notified_at_by_topic=recent)
-
-
-def _announced_causes(record: RequestRecord) -> tuple[str, ...]:
-    """Return the causes that have been announced, and whose end has not."""
-    prefix = f"{HELD_TOPIC} "
-    return tuple(topic.removeprefix(prefix) for topic in record.notified_at_by_topic if topic.startswith(prefix))
-
-
-def _cause_topics(causes: Iterable[str]) -> list[str]:
-    return [f"{HELD_TOPIC} {cause}" for cause in causes]
 
 
 def stalled_run_notice(
@@ -185,9 +115,9 @@ def stalled_run_notice(
         return _unwatched_run_notice(poll, run, record) if idle_time >= MAX_LEASE_SILENCE else None
 
     text = f"run {run.name} {state}; it has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
-    problems = _find_machine_problems(poll)
+    problems = find_machine_problems(poll)
     if problems:
-        text += f"; {_describe_problems(problems, record)}"
+        text += f"; {describe_problems(problems, record)}"
     stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
     remedies: tuple[Remedy, ...] = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
     if problems:
@@ -198,10 +128,10 @@ def stalled_run_notice(
 
 
 def _unwatched_run_notice(poll: Poll, run: UnfinishedRun, record: RequestRecord) -> BackstopNotice | None:
-    problems = _find_machine_problems(poll)
+    problems = find_machine_problems(poll)
     if not problems:
         return None
-    text = f"{_describe_problems(problems, record)}; run {run.name} waits, and no pod of it watches the cluster"
+    text = f"{describe_problems(problems, record)}; run {run.name} waits, and no pod of it watches the cluster"
     finding = Finding(rule="", text=text, remedies=down_machine_remedies(poll))
     return BackstopNotice(f"unwatched {run.uid}", (finding,), causes=tuple(problems))
 
@@ -210,10 +140,10 @@ def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None
     """Return a notice if a machine is down during a stop that holds no work, which `waiting_work_notice` leaves out."""
     if not has_lasting_effect(poll, record) or _has_just_been_stopped(poll, record):
         return None
-    problems = _find_machine_problems(poll)
+    problems = find_machine_problems(poll)
     if not problems:
         return None
-    text = f"{_describe_problems(problems, record)}; the cluster's rollouts are stopped, so no run starts by itself"
+    text = f"{describe_problems(problems, record)}; the cluster's rollouts are stopped, so no run starts by itself"
     finding = Finding("stopped", text, remedies=(commands.inspect_machines_remedy(poll), commands.explain_remedy(poll)))
     return BackstopNotice(stop_topic(poll.snapshot), (finding,), causes=tuple(problems))
 
@@ -247,7 +177,7 @@ def waiting_work_notice(
     idle and what is left. It suggests a new run only if that run would pass its preflight.
     """
     workload_problems = find_workload_problems(poll, record)
-    problems = _find_machine_problems(poll) | workload_problems
+    problems = find_machine_problems(poll) | workload_problems
     is_stopped = bool(held_pools(poll, record))
     if _may_start_soon(poll, record) and not problems and not is_stopped:
         return None
@@ -269,10 +199,10 @@ def waiting_work_notice(
         return None  # a failed read pages only after `stuckAfter`
 
     is_whole = are_all_available(poll) and not workload_problems
-    ended_causes = _announced_causes(record) if is_whole and next_run.can_start else ()
+    ended_causes = announced_causes(record) if is_whole and next_run.can_start else ()
     reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
     if problems:
-        reason = f"{_describe_problems(problems, record)}; {reason}"
+        reason = f"{describe_problems(problems, record)}; {reason}"
     elif ended_causes and idle_state.topic != RECOVERED_TOPIC:
         is_refusal_over = all(cause.startswith(_REFUSED) for cause in ended_causes)
         reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
@@ -304,9 +234,9 @@ def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result
         return BackstopNotice(ENDED_TOPIC, ())
     causes: list[str] = []
     if result is None or not is_quiet_stop(poll, result):  # otherwise nobody was paged about the machines
-        causes += _find_machine_problems(poll)
+        causes += find_machine_problems(poll)
         if is_cluster_unreachable(poll.snapshot):
-            causes.append(_UNREACHABLE_CAUSE)
+            causes.append(UNREACHABLE_CAUSE)
     causes += _refusal_causes(_predict_next_run(poll, lease_state))
     causes += [workloads_cause(name) for name, wait in poll.run_state.broken_workloads.items() if wait.urgent]
     topic = stop_topic(poll.snapshot) if result and result.is_stop else ENDED_TOPIC
@@ -402,47 +332,3 @@ def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped: bool) -> tu
     if are_all_available(poll) or not next_run.needs_acknowledgement:
         remedies.append(new_run_remedy(commands.submit(next_run.poll)))
     return (*remedies, explain_remedy)
-
-
-def _find_machine_problems(poll: Poll) -> dict[str, str]:
-    """Describe what is wrong with the machines, by cause. A machine that starts or leaves has its usual time first."""
-    snapshot = poll.snapshot
-    stuck_after = poll.parameters.stuck_after
-    unavailable = sorted(
-        exclude_deleting(find_unavailable_machines(snapshot)), key=lambda machine: machine.scope is Scope.WORKERS
-    )
-    problems = {}
-    for pool in snapshot.pools:
-        if missing_count := max(pool.replicas - len(snapshot.machines_in_pool(pool)), 0):
-            problems[f"missing {pool.name}"] = f"{pool} lacks {missing_count} of its {pool.replicas} machines"
-    for deletion in find_stuck_deletions(poll):
-        problems[f"deleting {deletion.machine}"] = f"{deletion.subject} {deletion.brief.text}"
-
-    if is_cluster_unreachable(snapshot):
-        cluster = snapshot.cluster
-        since = max(
-            (machine.ready_since or machine.created_at for machine in unavailable), default=snapshot.server_time
-        )
-        if cluster.remote_connection_status is Ready.FALSE:
-            since = cluster.remote_connection_since or since
-        if timestamp_age(since, poll) >= stuck_after:
-            problems[_UNREACHABLE_CAUSE] = f"the state of the Nodes has been unknown since {since:%Y-%m-%d %H:%M} UTC"
-        return problems
-
-    down = [machine for machine in unavailable if is_down(machine, poll) and not machine.maintenance_annotations]
-    for machine in down[:_MAX_MACHINE_CAUSES]:
-        is_starting = is_recently_created(machine, poll) and timestamp_age(machine.created_at, poll) < stuck_after
-        is_node_ready = machine.node_ready_status is Ready.TRUE
-        if not machine.was_node_never_ready and not (is_starting and is_node_ready):
-            problems[f"down {machine.name}"] = f"Machine {machine.name} is unavailable"
-        elif not is_starting:
-            # One cause for the pool, because a MachineHealthCheck may replace such a machine again and again.
-            problems[f"starting {machine.pool}"] = f"Machine {machine.name} has not come up"
-    return problems
-
-
-def _describe_problems(problems: Mapping[str, str], record: RequestRecord) -> str:
-    """Join the first few problems, beginning with those that are news. The first is a clause of its own."""
-    announced = _announced_causes(record)
-    first, *others = (problems[cause] for cause in sorted(problems, key=lambda cause: cause in announced))
-    return "; ".join(filter(None, (first, join_truncated(others, most=2))))

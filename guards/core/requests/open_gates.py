@@ -6,7 +6,7 @@ from guards.core.gate import commands
 from guards.core.gate.machines.accounting import active_overrides
 from guards.core.permits import DEFAULT_OVERRIDE_LIFETIME, Override
 from guards.core.poll import Poll
-from guards.core.requests.notices import BackstopNotice
+from guards.core.requests.reminders import BackstopNotice
 from guards.core.verdict import Finding
 from guards.shared.messages.remedies import Purpose, multi_command_remedy
 from guards.shared.messages.text import printable

@@ -25,8 +25,9 @@ from guards.core.request_record import RequestRecord
 from guards.core.requests import notices
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
-from guards.core.requests.notices import BackstopNotice, UnfinishedRun
+from guards.core.requests.notices import UnfinishedRun
 from guards.core.requests.open_gates import endless_override_notice
+from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery
 from guards.core.requests.stop_notices import due_comparisons
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.messages.notifications import backstop_message
@@ -241,7 +242,7 @@ class ClusterPass:
         parameters = poll.parameters
         now = poll.snapshot.server_time
         report = BackstopReport(sentences.format_findings(notice.findings), is_noteworthy=True)
-        if not notices.is_notice_due(notice, record, now):
+        if not is_notice_due(notice, record, now):
             return report
         receiver = self.services.find_receiver(parameters)
         if receiver is None:
@@ -258,7 +259,7 @@ class ClusterPass:
         if problem:
             self._receiver_errors[parameters.notify_secret] = problem
             return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
-        update_request_record(self.api, parameters, lambda stored: notices.with_delivery(stored, notice, now))
+        update_request_record(self.api, parameters, lambda stored: with_delivery(stored, notice, now))
         return report
 
 

@@ -9,11 +9,10 @@ from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord, with_s
 from guards.core.requests.notices import (
     UnfinishedRun,
     end_of_run_notice,
-    is_notice_due,
     stalled_run_notice,
     waiting_work_notice,
-    with_delivery,
 )
+from guards.core.requests.reminders import is_notice_due, with_delivery
 from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, down
 from tests.support.core.requests import polled, recorded, seen

@@ -5,13 +5,11 @@ import pytest
 from guards.core.lease_state import LeaseState
 from guards.core.request_record import ENDED_TOPIC, HELD_TOPIC, RECOVERED_TOPIC, Ending, RequestRecord
 from guards.core.requests.notices import (
-    BackstopNotice,
     UnfinishedRun,
-    is_notice_due,
     stalled_run_notice,
     waiting_work_notice,
-    without_old_topics,
 )
+from guards.core.requests.reminders import BackstopNotice, is_notice_due, without_old_topics
 from guards.core.requests.stop_notices import stop_topic
 from guards.core.rollout.advance import build_poll
 from tests.support.core.builders import NOON, after
