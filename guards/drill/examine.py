@@ -19,6 +19,7 @@ from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
+from guards.core.gate.machines.order import outdated_in_deletion_order
 from guards.core.model import Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
@@ -29,6 +30,7 @@ from guards.core.verdict import Result
 from guards.drill.calls import build_trial_call
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines, summarize_rows
 from guards.exits import Exit
+from guards.kube.access import TALOS_CONTROL_PLANE
 from guards.kube.api.endpoint import Connection
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Forbidden, KubeError
@@ -111,10 +113,14 @@ class Drill:
             return
 
         probes = parse_probes(parameters.preconditions)
-        prober = Prober(self.cluster, parameters, probes, self.tools, evaluates_all_pools=True)
+        prober = Prober(self.cluster, parameters, probes, self.tools, evaluates_all_pools=True, reads_configs=False)
         snapshot = prober.with_results(snapshot)
         for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
             yield _probe_row(parameters, probe, outcomes)
+        for pool in snapshot.pools:
+            if pool.kind == TALOS_CONTROL_PLANE.name and outdated_in_deletion_order(snapshot, pool):
+                detail = f"not checked: whether new machines of {pool} can join etcd; a drill reads no TalosConfig"
+                yield DrillRow("etcd version", "unknown", detail, next=_command("plan", parameters))
 
         poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
         for outcome in unmet_preconditions(poll):

@@ -50,6 +50,7 @@ class ProbeContext:
     process_cache: dict[Any, Any] = field(default_factory=dict)
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
     evaluates_all_pools: bool = False  # as if every machine were to be replaced
+    reads_configs: bool = True  # whether the caller's account may read TalosConfigs
     talos_installations: dict[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
     _evaluation_cache: dict[Hashable, Any] = field(default_factory=dict)

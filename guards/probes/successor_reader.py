@@ -93,6 +93,8 @@ def with_members(context: ProbeContext, pool: Pool, successor: Successor) -> Suc
     """Add the etcd members to the next machine of a Talos control plane. Raises the errors of guards.kube.errors."""
     if not (successor.is_control_plane and successor.uses_talos):
         return successor
+    if not context.reads_configs:
+        return replace(successor, members=())
     members = []
     for machine in members_at_next_join(context.snapshot, pool):
         members.append(Member(machine.talos_version, read_own_config(context, pool, machine)))

@@ -63,6 +63,20 @@ def test_drill_needs_no_talos_configs(cluster: Simulation, enforce: str) -> None
     assert rows["cluster"].result == "good"
 
 
+@pytest.mark.parametrize("probe", ["references", "images"])
+def test_no_precondition_of_a_drill_reads_a_talos_config(cluster: Simulation, probe: str) -> None:
+    with_right, _ = drill(cluster, preconditions=probe)
+    for verb in ("get", "list", "watch"):
+        cluster.revoked_permissions.add((verb, "talosconfigs"))
+    assert drill(cluster, preconditions=probe)[0] == with_right
+
+
+def test_drill_leaves_the_etcd_of_a_pending_control_plane_to_plan(cluster: Simulation) -> None:
+    cluster.change_pool_spec(cluster.control_plane.name, version="v1.35.1")
+    row = drill(cluster, preconditions="references")[0]["etcd version"]
+    assert (row.result, row.next.split()[:2]) == ("unknown", ["capi-rollout", "plan"])
+
+
 @pytest.mark.parametrize(("error", "command"), [(Forbidden, "kubectl apply -k"), (Unreachable, "capi-rollout doctor")])
 def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
     cluster: Simulation, monkeypatch: pytest.MonkeyPatch, error: type[Exception], command: str

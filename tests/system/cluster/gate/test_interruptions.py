@@ -60,7 +60,7 @@ def test_no_queued_run_takes_over_from_a_stopped_or_deleted_one(new_lab: NewLab)
         lab.cli("stop")
         deleted, refused = lab.submit("workers"), lab.submit("workers")  # these come after the stop, and must queue
         assert stopped.ended().phase == "Failed"
-        assert queued.ended().nodes("preflight") == []
+        assert lab.management.list("pods", lab.namespace, f"workflows.argoproj.io/workflow={queued.ended().name}") == []
 
         lab.until(deleted, "a permit", lambda: lab.seen.outstanding and lab.seen.status["run"].endswith(deleted.name))
         lab.argo("delete", deleted)
