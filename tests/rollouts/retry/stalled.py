@@ -3,6 +3,7 @@
 import pytest
 
 from tests.rollouts.repair.outage import Outage
+from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.replicated.cluster import Workflow
 from tests.rollouts.replicated.model.facts import Offered
 from tests.rollouts.replicated.scenario import NO_STORAGE
@@ -38,6 +39,13 @@ def correct(world: Outage, *pools: str) -> None:
 def retries(world: Outage) -> list[Offered]:
     """Return the remedies of `explain` that name a machine for a run."""
     return [each for each in world.remedies() if " submit " in each.text and "--machine" in each.text]
+
+
+def continue_after_the_stop(world: Outage, retry: Workflow) -> Workflow:
+    """Type the command that a retry prints at its end, because it ends no stop."""
+    retry.refused("stopped")
+    (printed,) = commands_in(retry.sentence)
+    return world.type(printed.command)
 
 
 def everything_printed(world: Outage, run: Workflow) -> str:

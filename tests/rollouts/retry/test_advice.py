@@ -9,7 +9,15 @@ from guards.simulator import faults
 from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
 from tests.rollouts.replicated.advice import commands_in, remedies_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
+from tests.rollouts.retry.stalled import (
+    GUARDS,
+    ONLY_A_HOOK,
+    continue_after_the_stop,
+    correct,
+    retries,
+    reverted,
+    stalled,
+)
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
 from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
@@ -86,7 +94,9 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     (retry,) = retries(world)
     assert [name for name, text in WAYS.items() if re.search(text.format("a-4"), retry.text)] == ["mark"]
     world.mark("a-4")
-    world.run("--machine a-4").succeeded()
+    run = world.run("--machine a-4")
+    assert world.removed == ["a-1", "a-2", "a-4"]
+    continue_after_the_stop(world, run).succeeded()
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
 
 
@@ -96,7 +106,11 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     correct(world, "a")
     down = world.cluster.seconds
     world.fail("a-3", seconds=30)
-    world.run("--machine a-3").succeeded()
+    run = world.run("--machine a-3")
+    if not guard:  # the run that waited for the check was stopped
+        assert world.removed == ["a-1", "a-3"]
+        run = continue_after_the_stop(world, run)
+    run.succeeded()
     assert world.removed == ["a-1", "a-3", "a-2"]
     assert world.removed_at("a-3") >= down + REPAIR_AFTER
 

@@ -5,7 +5,7 @@ import pytest
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, everything_printed, retries, reverted
+from tests.rollouts.retry.stalled import GUARDS, continue_after_the_stop, everything_printed, retries, reverted
 
 pytestmark = pytest.mark.thorough
 
@@ -19,8 +19,10 @@ def test_worker_is_retried_without_reverting_the_control_planes_version():
     (retry,) = retries(world)
     assert CREATES in retry.text
     assert "revert the control plane" not in retry.text
-    world.take(commands_in(retry.text)[-1])
-    assert world.removed[:3] == ["a-1", "a-3", "cp-1"]
+    run = world.take(commands_in(retry.text)[-1])
+    assert world.removed == ["a-1", "a-3"]
+    continue_after_the_stop(world, run).succeeded()
+    assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
 
 
 @pytest.mark.parametrize(("version", "joins"), [("v1.35.1", True), ("v1.36.0", False)])
