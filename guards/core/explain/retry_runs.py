@@ -276,18 +276,24 @@ def _retry_as_remedy(
     if pool and not preparation.needs_commit and not is_reverted(poll, pool, successor):
         submit = replace(submit, text=submit.text + successor_note(poll, pool))
 
-    if _storage_verifies_copies(poll, record):
-        condition = f"if the spec of {successor.name} is at fault"
-        loss = Risk.SAFEGUARDS
-    else:
-        condition = f"if the spec of {successor.name} is at fault and its data exists elsewhere"
-        loss = Risk.DATA
-
+    loss = Risk.SAFEGUARDS if _storage_verifies_copies(poll, record) else Risk.DATA
+    condition = _retry_condition(poll, successor, loss)
     if not steps:
         return new_run_remedy(submit.command, text=f"{condition}, {submit.text}", loss=loss)
     first, *others = steps
     opening = Step(f"{condition}, {first.text}", first.command)
     return new_run_remedy(submit.command, opening, *others, text=submit.text, loss=loss)
+
+
+def _retry_condition(poll: Poll, successor: Machine, loss: Risk) -> str:
+    """Return what the operator must confirm before the retry."""
+    cause = f"if the spec of {successor.name} is at fault"
+    data = " and its data exists elsewhere"
+    if successor.outdated_reasons and is_down(successor, poll):
+        # While a check fails, the retry is the only way past this successor, whatever has broken it.
+        cause = f"if {successor.name} is beyond repair or its spec is at fault"
+        data = f",{data}"
+    return cause + data if loss is Risk.DATA else cause
 
 
 def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:

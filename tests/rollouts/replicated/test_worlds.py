@@ -172,6 +172,9 @@ def test_repair_does_not_skip_a_check_that_passed_only_because_it_lagged_behind_
     revert = Disturbance("revert", "ready", 1, 310)
     world = assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=2), revert)))
     assert any("did not pass for stableFor" in run.log for run in world.cluster.runs)
+    # No spec is at fault, and the way out is still a retry.
+    assert ("a-3",) in [run.named for run in world.history.runs]
+    assert all(departure.permit for departure in world.history.departures)
 
 
 @pytest.mark.deep
