@@ -177,7 +177,10 @@ def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
         if read_flag(deployment, "kubeconfig", image=CAPI_IMAGE):
             yield warning_row(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
         elif not _may_delete_pools(user, configured):
-            message = f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster"
+            message = (
+                f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster, "
+                "and the gate cannot hold a MachineHealthCheck"
+            )
             yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")
 
 

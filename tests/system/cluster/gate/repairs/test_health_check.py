@@ -6,7 +6,7 @@ import pytest
 
 from tests.system.cluster.gate.support.faults import no_free_host
 from tests.system.cluster.gate.support.lab import CLUSTER, CP, WEB, Lab, NewLab
-from tests.system.cluster.support.management import wait_for
+from tests.system.cluster.support.management import Management, wait_for, whoami
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
@@ -34,8 +34,12 @@ def is_delete_attempted(lab: Lab, name: str) -> bool:
     return reasons.get("OwnerRemediated") == "MachineDeleting"
 
 
-def test_successor_that_loses_power_during_the_next_replacement_is_not_deleted(new_lab: NewLab) -> None:
-    lab = new_lab({CP: 1, WEB: 2}, settings={"soak": "10s"})
+def test_successor_that_loses_power_during_the_next_replacement_is_not_deleted(
+    management: Management, new_lab: NewLab
+) -> None:
+    # Outside a pod, Cluster API shares the tests' user, so the person impersonates another.
+    core = {} if management.list("pods", "capi-system") else {"clusterApiUser": whoami(management)}
+    lab = new_lab({CP: 1, WEB: 2}, settings={"soak": "10s"} | core)
     add_health_check(lab)
     old = lab.machines(WEB)
     lab.commit(1, WEB)
@@ -58,9 +62,9 @@ def test_successor_that_loses_power_during_the_next_replacement_is_not_deleted(n
     remedies = json.loads(explained)["remedies"]
     assert "held-worker" in explained
     assert remedies[0]["text"] == f"bring {successor} back"
-    lab.execute(
-        next(each["command"] for each in remedies if f"delete machines.cluster.x-k8s.io {successor}" in each["command"])
-    )
+    commands = [each["command"] for each in remedies]
+    delete = next(command for command in commands if f"delete machines.cluster.x-k8s.io {successor}" in command)
+    lab.execute(f"{delete} --as operator --as-group system:masters")
     wait_for("its replacement", lambda: lab.available(WEB, 1) == 2)
     lab.finish(lab.submit("workers", "--acknowledge"))
 
