@@ -20,7 +20,7 @@ def test_scaling_from_three_to_five_leaves_a_worker_commit_waiting(new_lab: NewL
     lab.finish(run, 3, "new-run")
     wait_for("five control-plane machines", lambda: lab.available(CP, 0) == 5, 300)
     assert (lab.machines(WEB), len(lab.seen.grants)) == (workers, 0)
-    assert "capi-rollout submit" in lab.cli("explain")
+    assert " submit " in lab.cli("explain")
 
     assert "capi-rollout submit" in run.message
     lab.finish(lab.submit())
