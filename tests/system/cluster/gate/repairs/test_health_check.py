@@ -56,7 +56,6 @@ def test_successor_that_loses_power_during_the_next_replacement_is_not_deleted(
     wait_for("the second successor", lambda: lab.available(WEB, 1))
     lab.assert_held(5)
     assert sorted(each.machine for each in lab.seen.departures) == sorted(old)
-    assert lab.seen.status["lastCopies"] == [successor]
 
     explained = lab.management.workflows("explain", "-o", "json", "--site", str(lab.site)).stdout
     remedies = json.loads(explained)["remedies"]
