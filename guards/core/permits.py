@@ -85,9 +85,9 @@ class Override:
 
     @property
     def expiry_suffix(self) -> str:
-        """Return " until TIME" for a message, or "" if the override does not expire."""
+        """Return " until TIME" or " without an end" for a message."""
         if self.expires_at is None:
-            return ""
+            return " without an end"
         exception = " (for a DELETE, until it is removed)" if self.lasts_until_removed else ""
         return f" until {self.expires_at:%Y-%m-%d %H:%M:%S} UTC{exception}"
 

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Protocol
 
-from guards.core.verdict import Result
+from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
 from guards.kube.argo import suspensions
@@ -30,6 +30,7 @@ from guards.kube.argo.run_result import (
 )
 from guards.kube.argo.run_status import is_suspended
 from guards.kube.argo.step_results import read_steps
+from guards.kube.argo.stops import was_removed_from_queue
 from guards.kube.argo.synchronization import QueuePeriod, in_queue_since
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import get_str
@@ -162,6 +163,8 @@ def _reported_result(workflow: Object) -> Result | None:
     message = get_str(workflow, "status", "message") or "without a message"
     if phase not in FINISHED_PHASES:
         return None
+    if was_removed_from_queue(workflow):
+        return Result.failed(Exit.BUG, Finding("stopped", "the run was stopped in the queue, before it began"))
     # A run that ended while it waited for a slot may have no report: `stop` sets a deadline, and Argo does not wait for
     # the report after it.
     if queue_failure := find_queue_failure(workflow):

@@ -25,6 +25,7 @@ from guards.kube.argo.hooks import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.nodes import STEP_NAMES, list_argo_nodes, nodes_by_id
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.step_results import StepResult, awaits_retry, has_failed_permanently, read_steps
+from guards.kube.argo.stops import was_removed_from_queue
 from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.argo.synchronization import find_blocking_workflow, in_queue_since
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
@@ -99,6 +100,11 @@ class Run:
         return self.result is None
 
     @property
+    def is_stopping(self) -> bool:
+        """Whether somebody has stopped the run, so that it grants no further permit."""
+        return self.stops_after_machine or bool(self.shutdown_strategy)
+
+    @property
     def suspended_for(self) -> SuspendedFor | None:
         if self.is_suspended_in_argo:
             return SuspendedFor.MANUAL
@@ -168,6 +174,8 @@ def _find_blocked_essential_nodes(workflow: Object) -> list[Object]:
 
 def _did_nothing(workflow: Object, steps: list[StepResult]) -> bool:
     """Return whether the run did nothing, because it was stopped before its first step or superseded in it."""
+    if was_removed_from_queue(workflow):
+        return True
     if not steps:
         return bool(get_str(workflow, "spec", "shutdown"))
     decisions = [step.decision for step in steps if step.phase == "Succeeded"]

@@ -31,7 +31,7 @@ def rejected_remediation_findings(poll: Poll) -> Iterator[Finding]:
 def _finding(poll: Poll, worker: Machine) -> Finding:
     bring_back = inspection_remedy(f"bring {worker.name} back", commands.describe_machines(poll, worker))
     delete = Remedy(
-        f"or else, once the data of {worker.name} exists elsewhere, delete it",
+        f"once the data of {worker.name} exists elsewhere, delete it",
         commands.kubectl(poll, f"delete {MACHINES} {worker.name}"),
         Risk.DATA,
     )

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from guards.core.request_record import RequestRecord, is_request_of_run, predates_stop
 from guards.kube.argo.nodes import iter_template_nodes, nodes_by_id
 from guards.kube.argo.run_status import not_running_reason, stops_after_machine
+from guards.kube.argo.step_results import read_steps
 from guards.kube.fields import creation_time, field_changed_at, get_label, get_str, get_time
 from guards.kube.ports import Object
 from guards.parameters import Parameters
@@ -22,6 +23,16 @@ _START_DELAY = timedelta(seconds=5)
 def is_shut_down(workflow: Object) -> bool:
     """Return whether somebody has stopped or terminated the Workflow."""
     return bool(get_str(workflow, "spec", "shutdown"))
+
+
+def was_removed_from_queue(workflow: Object) -> bool:
+    """Return whether the run was terminated while it waited for the cluster's mutex.
+
+    Argo ends such a Workflow as Succeeded. It may still add a failed `preflight` node, for which no pod has run.
+    """
+    if not is_shut_down(workflow) or get_str(workflow, "status", "phase") != "Succeeded":
+        return False
+    return not any(step.phase == "Succeeded" for step in read_steps(workflow))
 
 
 def read_stop_time(workflow: Object, *, default: datetime) -> datetime | None:

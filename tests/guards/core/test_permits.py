@@ -10,5 +10,5 @@ def test_only_the_permit_of_a_machine_set_names_a_replica_count() -> None:
 
 
 def test_only_an_override_that_expires_names_its_end() -> None:
-    assert override("Machine", "cp-1").expiry_suffix == ""
+    assert override("Machine", "cp-1").expiry_suffix == " without an end"
     assert override("Machine", "cp-1", expires_at=NOON).expiry_suffix == " until 2026-01-01 12:00:00 UTC"

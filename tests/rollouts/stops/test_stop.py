@@ -69,6 +69,19 @@ def test_record_comes_first_then_the_queued_runs_then_the_active_one(command):
         assert starter in rows[name]
 
 
+def test_run_that_was_stopped_in_the_queue_is_no_success_and_does_not_hide_the_active_one():
+    lab = in_the_first_machine()
+    shut_down(lab, "Stop")
+    # As Argo 3.7.18 leaves it: Succeeded, with a failed node for a pod that it has never created.
+    lab.add_run("queued", "Succeeded", node("preflight", "Failed", "workflow shutdown with strategy: Terminate"))
+    lab.find("Workflow", "queued").body["spec"]["shutdown"] = "Terminate"
+    for verb in ("status", "report"):
+        text = lab.cli(verb).text
+        assert ("run run-1" in text, "run queued" in text) == (True, False), text
+    assert "stopped with exit code 1" in (text := lab.cli("report queued").text)
+    assert "the run was stopped in the queue, before it began" in text
+
+
 def test_run_is_stopped_even_if_the_lease_may_not_be_written():
     lab = in_the_first_machine()
     client = lab.client

@@ -202,13 +202,19 @@ def _programs() -> list[Document]:
         "controller-manager": "quay.io/argoproj/argo-events:v1.9.11",
     }
     args = {"capi-controller-manager": ["--sync-period=1m"]}
+    accounts = {"capi-controller-manager": {"serviceAccountName": "capi-manager"}}
     return [
         _object(
             "Deployment",
             name,
             "programs",
             spec={
-                "template": {"spec": {"containers": [{"name": "manager", "image": image, "args": args.get(name, [])}]}}
+                "template": {
+                    "spec": {
+                        "containers": [{"name": "manager", "image": image, "args": args.get(name, [])}],
+                        **accounts.get(name, {}),
+                    }
+                }
             },
             status={"readyReplicas": 1},
         )

@@ -92,7 +92,6 @@ def installed(folder: Path) -> dict[str, Any]:
     serve_as_acme(server, folder)
     pod = server.the("Deployment", "cacppt")["spec"]["template"]["spec"]
     pod["serviceAccountName"], pod["containers"][0]["image"] = "own", "example.org/acme-controller:v1.0.0"
-    server.the("Deployment", "capi-controller")["spec"]["template"]["spec"]["serviceAccountName"] = "capi-manager"
     assert isinstance(ACME.gate, DeleteGate)
     for machine in server.simulation.records_of_kind("Machine"):
         faults.annotate_machine(server.simulation, machine.name, ACME.gate.hook)

@@ -143,6 +143,7 @@ def test_needs_of_new_hooks_and_doubts_are_shown_before_the_question(run, instal
     config = Path("rollout.yaml")
     config.write_text(config.read_text() + HOOKS)
     running(cluster, workflow="9.0.0")
+    cluster.the("Deployment", "capi-controller")["spec"]["template"]["spec"]["serviceAccountName"] = "other"
     output = install("--no-apply").stderr
     assert "Secret argo/bucket does not exist" in output
     assert output.count("[hooks]") == 1, "`connect` writes the hook's other Secret"

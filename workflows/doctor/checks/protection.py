@@ -98,7 +98,7 @@ def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
     for cluster in site.clusters:
         yield from _check_deletion_annotation(facts, cluster)
         yield from _check_held_pools(facts, cluster)
-    if any(map(site.protects, site.clusters)):
+    if site.enforced:
         yield from _check_core_controller(facts)
 
 
@@ -164,12 +164,12 @@ def _health_checks_selecting(pool: Object, machines: list[Object], health_checks
 
 
 def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
-    """Check that Cluster API's core controller runs as the user whom `protect` still allows to delete pools."""
+    """Check that Cluster API's core controller runs as the user by which the gate and `protect` recognize it."""
     configured = facts.site.cluster_api_user
     expected = configured or f"a ServiceAccount named {CORE_ACCOUNT}"
     deployments = find_deployments(facts, CAPI_IMAGE)
     if not deployments:
-        yield warning_row(f"no Deployment runs {CAPI_IMAGE}; a Cluster can be deleted only if it runs as {expected}")
+        yield warning_row(f"no Deployment runs {CAPI_IMAGE}; the policies recognize it only if it runs as {expected}")
 
     for deployment in deployments:
         subject = describe_object(deployment)
@@ -177,10 +177,9 @@ def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
         if read_flag(deployment, "kubeconfig", image=CAPI_IMAGE):
             yield warning_row(f"{subject} authenticates with --kubeconfig, perhaps not as {expected}")
         elif not _may_delete_pools(user, configured):
-            message = (
-                f"{subject} does not run as {expected}, so it cannot delete the pools of a deleted Cluster, "
-                "and the gate cannot hold a MachineHealthCheck"
-            )
+            message = f"{subject} does not run as {expected}, so the gate holds no deletion by a MachineHealthCheck"
+            if any(map(facts.site.protects, facts.site.clusters)):
+                message += ", and the pools of a deleted Cluster cannot be deleted"
             yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")
 
 

@@ -76,7 +76,7 @@ def _predict_start(situation: Situation) -> Start:
     poll, run = situation.poll, situation.active_run
     if run is None:
         return predict_start(poll, situation.request_record, situation.lease_state)
-    if poll.snapshot.cluster.hold_annotation is None or run.stops_after_machine or run.shutdown_strategy:
+    if poll.snapshot.cluster.hold_annotation is None or run.is_stopping:
         return Start.UNKNOWN  # that depends on how the run ends
     return predict_start(poll, situation.request_record, situation.lease_state, Ending.HOLD)
 

@@ -83,7 +83,7 @@ def _pool_plan_notices(
     if finding.rule == "strategy":
         yield from _strategy_notices(poll, pool_plan, finding)
     elif pool_plan.allowed_removals:
-        if situation.active_run:  # without a run, no machine goes next
+        if situation.active_run and not situation.active_run.is_stopping:  # otherwise, no machine goes next
             yield _finding_notice(situation, finding)
     elif admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD:
         yield _finding_notice(situation, finding)

@@ -188,7 +188,6 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
         sentence = reason = run.blocked_reason
         gist = printable(run.blocked_reason, _MAX_SUMMARY_LENGTH)
 
-    is_stop_requested = bool(run.shutdown_strategy) or run.stops_after_machine
     return RunStatus(
         name=run.name,
         namespace=namespace,
@@ -210,7 +209,7 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
         suspended_for=run.suspended_for,
         origin=run.origin,
         is_stopped=result is not None and result.is_stop,
-        is_stopping=run.is_active and is_stop_requested,
+        is_stopping=run.is_active and run.is_stopping,
         gist=gist,
     )
 

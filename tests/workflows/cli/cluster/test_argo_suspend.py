@@ -85,3 +85,14 @@ def test_stopping_suspended_run_does_not_grant_approval(lab: Enforced) -> None:
     nodes = workflow(lab)["status"]
     assert (lab.cli("stop").exit_code, lab.cli("approve").exit_code) == (0, 3)
     assert (workflow(lab)["status"], read_given_approvals(workflow(lab))) == (nodes, frozenset())
+
+
+def test_stopping_run_is_not_said_to_take_a_machine(lab: Enforced) -> None:
+    def claims() -> tuple[bool, bool]:
+        return "goes next" in lab.cli("status").stdout, "can still grant" in lab.cli("gate", "close").stdout
+
+    lab.commit(FIRST)
+    supervised(lab.person, 1, enforce="true")
+    assert claims() == (True, True)
+    lab.cli("stop")
+    assert claims() == (False, False)

@@ -65,11 +65,21 @@ def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_i
 
 
 @pytest.fixture
-def cluster(folder: Path) -> Iterator[Installation]:
-    installed = Installation(site(folder, enforce=True, protect=True))
-    account("capi-manager")(installed)
+def cluster(folder: Path, request: pytest.FixtureRequest) -> Iterator[Installation]:
+    installed = Installation(site(folder, enforce=True, protect=getattr(request, "param", True)))
     yield installed
     installed.close()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("cluster", [False], indirect=True)
+def test_doctor_needs_the_core_controllers_user_for_health_checks_even_without_protect(
+    doctor: Run, cluster: Installation
+) -> None:
+    assert problems(doctor, "protect")[1] == []
+    account("other")(cluster)
+    code, (row,) = problems(doctor, "protect")
+    assert (code, "MachineHealthCheck" in row, "set clusterApiUser" in row) == (3, True, True), row
 
 
 def account(name: str) -> Change:
