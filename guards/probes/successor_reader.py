@@ -195,7 +195,7 @@ def _read_provider_releases(context: ProbeContext) -> frozenset[str]:
 def _read_provider_deployments(context: ProbeContext) -> list[Object]:
     """Return the bootstrap provider's Deployment from one of its usual namespaces, or else search all namespaces."""
     for namespace in TALOS_PROVIDER_NAMESPACES:
-        with suppress(NotFound):
+        with suppress(NotFound, NotServed):
             return [context.cluster.get(TALOS_PROVIDER, namespace, TALOS_PROVIDER_NAME)]
     with _ignore_inaccessible(needs_right=False):  # a run may not search, but a user of `plan` may be allowed to
         return list(context.cluster.list(TALOS_PROVIDER, CLUSTER_WIDE, _TALOS_PROVIDER_SELECTOR, lambda item: item))
