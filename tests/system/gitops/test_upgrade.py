@@ -46,7 +46,6 @@ def earlier(management: Management, tmp_path: Path) -> Iterator[Repository]:
     for key in (*SAFEGUARDS_OFF, "preconditions", "controlPlaneProvider"):
         del config[key]
     repository, argocd = Repository(tmp_path / "repository", release.programs(), config), ArgoCd(management)
-    management.patch("configmaps", "argocd-cm", {"data": None}, gitops.NAMESPACE)  # the health checks of other tests
     with ExitStack() as stack:
         stack.enter_context(network.inside())
         stack.callback(
@@ -56,6 +55,7 @@ def earlier(management: Management, tmp_path: Path) -> Iterator[Repository]:
         stack.callback(lambda: print(*argocd.evidence(), sep="\n"))
         commit_applications(repository, CLUSTER)
         provision.install(management, repository, namespace, GATE_FOLDERS)
+        management.patch("configmaps", "argocd-cm", {"data": None}, gitops.NAMESPACE)  # watch mode can do without
         yield repository
 
 
