@@ -553,3 +553,27 @@ def test_machine_that_was_down_at_a_scale_up_needs_no_name_if_the_roster_shows_t
     world.cluster.advance(1800)
     world.git.commit("a")
     world.run().succeeded()
+
+
+@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
+@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
+def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_was_starting(has_rolled_out, flag):
+    world = Outage({"a": 3, "b": 2})
+    if has_rolled_out:
+        world.git.commit("cp")
+        world.run().succeeded()
+    world.cluster.advance(3600)
+    known = {machine.name for machine in world.cluster.machines()}
+    world.recorder.deleted_by_hand.add("b-1")
+    faults.delete(world.cluster, "b-1")
+    while {machine.name for machine in world.cluster.machines()} <= known:
+        world.cluster.advance(5)
+    world.fail("a-2")
+    world.cluster.advance(1800)
+    world.git.commit("a")
+    refused = world.run(flag)
+    assert "a-2" not in world.permitted
+    refused.refused("repair")
+
+    world.take(next(each for each in world.explained() if "a-2" in each.machines))
+    assert "a-2" in world.permitted

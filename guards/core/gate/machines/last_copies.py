@@ -6,7 +6,7 @@ Replicated storage survives the loss of one machine. But some data may exist onl
 2. It is down while the copies of a wiped machine may still be rebuilding. For a worker, a stale heartbeat shows that
    too, because the replacement can close before Cluster API reports the failure.
 3. It was down during such a rebuild, and returned just before this run began.
-4. It was down when a Machine was created that no run has recorded, and that may be the successor of a wiped one.
+4. It was down while a Machine started that no run has recorded, and that may be the successor of a wiped one.
 
 Until such a machine recovers, a run removes it only if an operator names it with `--machine`.
 
@@ -15,7 +15,7 @@ available for `RECOVERY_PERIOD`.
 """
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import (
@@ -101,20 +101,26 @@ def _was_down_at_unseen_creation(poll: Poll, machine: Machine) -> bool:
     """Return whether a pool without a stored roster got a Machine while this one was down, before the run began.
 
     Without a roster, a removal leaves no trace but its successor, which cannot be told from a scale-up. A pool in
-    which no machine has ever been Ready is taken to be new.
+    which no machine has ever been Ready is taken to be new. A failure counts until the successor is Ready, because
+    Cluster API reports it late, and the copies may be missing for at least that long.
     """
     down_since = machine.ready_since
     if down_since is None or is_ready(machine):
         return False
-    earliest = max(down_since, machine.created_at + SAME_AGE_TOLERANCE)
+    earliest = machine.created_at + SAME_AGE_TOLERANCE
     run_started_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     rosters = gate_of(poll.snapshot).records.roster_by_pool
     for group in group_machines_by_pool(poll):
         has_served = any(other.name not in never_ready_workers(poll) for other in group.machines)
-        has_grown = any(earliest < other.created_at < run_started_at for other in group.machines)
+        newer = [other for other in group.machines if earliest < other.created_at < run_started_at]
+        has_grown = any(down_since < _ready_or_created_at(other) for other in newer)
         if group.pool_key not in rosters and has_served and has_grown:
             return True
     return False
+
+
+def _ready_or_created_at(machine: Machine) -> datetime:
+    return machine.ready_since if machine.ready_since and is_ready(machine) else machine.created_at
 
 
 def _returned_just_before_run(poll: Poll, machine: Machine, record: Replacement) -> bool:
