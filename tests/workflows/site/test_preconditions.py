@@ -18,11 +18,14 @@ def granted(folder, keys: str) -> set[tuple]:
     return {(name, rule) for name, _, rules, _ in list_bound_roles(load(written(folder, site=keys))) for rule in rules}
 
 
-def test_preconditions_that_are_off_grant_no_access_to_templates_or_secrets(tmp_path):
+def test_preconditions_that_are_off_grant_the_runner_no_access_to_templates_or_secrets(tmp_path):
     parameters = received(build(load(written(tmp_path, site=NONE))))
     assert (parameters.preconditions, parameters.waive) == ("", ())
-    rules = repr(granted(tmp_path, NONE))
-    assert [each for each in ("preconditions", "devmachinetemplates", "secrets") if each in rules] == []
+    rules = granted(tmp_path, NONE)
+    assert [each for each in ("preconditions", "secrets") if each in repr(rules)] == []
+    # These accounts cannot read TalosConfigs, so they tell by the template's owner whether a condition is stale.
+    readers = {(name, rule.verbs) for name, rule in rules if "devmachinetemplates" in rule.resources}
+    assert readers == {("capi-rollout-backstop", ("get",)), ("capi-rollout-drill", ("get",))}
 
 
 def test_no_rbac_permission_is_exported_for_a_precondition_that_is_not_evaluated(tmp_path):
