@@ -1,6 +1,6 @@
-"""The names of the node test, a DaemonSet in the workload cluster that tries each Node from the pod network.
+"""The names of the node test, whose DaemonSets in the workload cluster try each Node from the pod network.
 
-Its pod prints one line for each test, `TIME TEST RESULT DETAIL`, and repeats that at least every 15 seconds. A run
+A pod prints one line for each of its tests, `TIME TEST RESULT DETAIL`, and repeats that about every 10 seconds. A run
 reads those lines. The run makes two further tests itself, because they need no line.
 """
 
@@ -8,6 +8,8 @@ from enum import StrEnum
 
 NAMESPACE = "capi-rollout-node-test"
 DAEMON_SET = "node-test"
+RESOLVER_DAEMON_SET = "resolver"
+"""Its pods make the test of that name, because a pod gets either cluster DNS or the Node's own resolver."""
 
 
 class NodeTest(StrEnum):
@@ -22,7 +24,7 @@ class NodeTest(StrEnum):
 
 
 POD_TESTS = (NodeTest.PEERS, NodeTest.API, NodeTest.DNS, NodeTest.RESOLVER)
-"""The tests that the pod makes and prints."""
+"""The tests that the pods make and print."""
 
 
 class NodeTestResult(StrEnum):
