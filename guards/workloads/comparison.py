@@ -30,11 +30,11 @@ from guards.core.workloads import (
     WorkloadBaseline,
 )
 from guards.shared.node_test import POD_TESTS, NodeTest, NodeTestResult
-from guards.shared.preconditions import is_waived
+from guards.shared.workload_waivers import for_any_node, is_workload_waived, without_node
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims
-from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller, without_node
+from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.node_tests import read_node_tests
 from guards.workloads.pods import Pod
@@ -56,17 +56,13 @@ class _Context:
     successor: NodeCapabilities
     policy: VolumePolicy
 
-    def waives(self, name: str) -> bool:
-        """Return whether the user accepts the regression with this name, such as `NAMESPACE/NAME` or `label/KEY`."""
-        return any(is_waived(self.policy.waivers, "workload", form) for form in (name, self.for_any_node(name)))
+    @property
+    def node_names(self) -> tuple[str, ...]:
+        """The names and hostnames of the old and the new Node."""
+        return self.baseline.node_name, self.baseline.hostname, self.successor.name, self.successor.hostname
 
-    def for_any_node(self, waiver_name: str) -> str:
-        """Return the name with `NODE` in place of the old or the new Node, so that its waiver fits every machine."""
-        namespace, _, name = waiver_name.partition("/")
-        if namespace in ("label", "resource", "taint"):
-            return waiver_name
-        nodes = (self.baseline.node_name, self.baseline.hostname, self.successor.name, self.successor.hostname)
-        return f"{namespace}/{without_node(name, *nodes)}"
+    def waives(self, name: str) -> bool:
+        return is_workload_waived(self.policy.waivers, name, self.node_names)
 
 
 def find_regressions(
@@ -83,7 +79,7 @@ def _distinct_regressions(context: _Context) -> Iterator[Regression]:
     """Yield each regression once, unless it is waived. Several workloads can miss the same label."""
     reported = set()
     for regression in _all_regressions(context):
-        name = context.for_any_node(regression.waiver_name)
+        name = for_any_node(regression.waiver_name, context.node_names)
         if name not in reported and not context.waives(regression.waiver_name):
             reported.add(name)
             yield replace(regression, waiver_name=name)

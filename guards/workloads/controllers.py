@@ -2,7 +2,6 @@
 
 import hashlib
 import json
-import re
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -31,8 +30,6 @@ _DAEMON_SET_COUNTS = ("numberReady", "updatedNumberScheduled", "currentNumberSch
 _RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 _DIGEST_CHARS = 8
 """The length of `Controller.scheduling_digest`. It is stored with each baseline, whose size is limited."""
-_CEPH_DAEMON = re.compile(r"rook-ceph-(mon|osd)-\w+")
-"""A monitor or OSD of Rook. It has data, and its ID, such as `a` or `0`, equals a Node's name only by chance."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,16 +62,6 @@ class Controller:
         if pod.namespace != self.namespace or not self.selector.matches(pod.labels):
             return False
         return pod.workload_name == str(self)
-
-
-def without_node(name: str, *node_names: str) -> str:
-    """Return an object's name with `NODE` in place of these Nodes' names. No real name has capital letters."""
-    if _CEPH_DAEMON.fullmatch(name):
-        return name
-    for node_name in sorted(filter(None, node_names), key=len, reverse=True):
-        digest = hashlib.sha256(node_name.encode()).hexdigest()[:32]  # what Rook writes if the name would be too long
-        name = re.sub(rf"(?<![^-.])({re.escape(node_name)}|{digest})(?![^-.])", "NODE", name)
-    return name
 
 
 def read_controller(manifest: Object, kind: str) -> Controller:

@@ -13,7 +13,7 @@ from guards.kube.errors import Invalid, NotFound, Unreachable
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, POD_TESTS, NodeTest, NodeTestResult
-from guards.shared.preconditions import is_waived
+from guards.shared.workload_waivers import is_workload_waived
 from guards.workloads.pods import Pod
 from guards.workloads.reader import WorkloadView, pods_of_controller
 
@@ -53,7 +53,7 @@ def describe_failure(test: NodeTest, node_name: str) -> str:
 
 def require_node_test(view: WorkloadView, waivers: Collection[str]) -> None:
     """Raise `MissingNodeTest` unless the test runs on some Node, or its DaemonSet is waived."""
-    if is_waived(waivers, "workload", f"{NAMESPACE}/{DAEMON_SET}"):
+    if is_workload_waived(waivers, f"{NAMESPACE}/{DAEMON_SET}"):
         return
     daemon_set = view.controller("DaemonSet", NAMESPACE, DAEMON_SET)
     if daemon_set is None:

@@ -94,12 +94,13 @@ def pods_of_owner(view: WorkloadView, kind: str, namespace: str, name: str, sele
 
 @dataclass
 class WorkloadReader:
-    """A `WorkloadView` that queries the API. It caches pod lists, so use a new one for each baseline or comparison."""
+    """A `WorkloadView` that queries the API. It caches lists, so use a new one for each baseline or comparison."""
 
     client: Client
     now: datetime
     history: RestartHistory | None = None  # see `read_pod`
     _pods_by_query: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
+    _node_names_by_selector: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeCapabilities:
         node = self._get_by_name(NODE, CLUSTER_WIDE, name, read=read_node_capabilities)
@@ -109,6 +110,17 @@ class WorkloadReader:
 
     def has_node(self, hostname: str) -> bool:
         return any(self.client.list(NODE, CLUSTER_WIDE, f"{HOSTNAME_LABEL}={hostname}", bool))
+
+    def node_names(self, selector: str) -> list[tuple[str, str]]:
+        """Return the name and the hostname of each Node with these labels."""
+
+        def read(manifest: Object) -> tuple[str, str]:
+            node = read_node_capabilities(manifest)
+            return node.name, node.hostname
+
+        if selector not in self._node_names_by_selector:
+            self._node_names_by_selector[selector] = self.client.list(NODE, CLUSTER_WIDE, selector, read)
+        return self._node_names_by_selector[selector]
 
     def pods_on(self, node: str) -> list[Pod]:
         pods = self._list_pods(POD.where("spec.nodeName", node), CLUSTER_WIDE, ANY_LABELS)

@@ -12,10 +12,11 @@ from functools import partial
 from guards.core.workloads import BrokenWorkload, Regression, Survey
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.ports import Object
-from guards.storage.volumes import NODE, POD
+from guards.shared.workload_waivers import for_any_node
+from guards.storage.volumes import POD
 from guards.workloads import messages
 from guards.workloads.controllers import CONTROLLER_KINDS, Controller
-from guards.workloads.needs import NodeRequirements, read_node_capabilities
+from guards.workloads.needs import NodeRequirements
 from guards.workloads.pods import Pod, read_pod
 from guards.workloads.reader import WorkloadReader
 from guards.workloads.templates import TemplateWatch
@@ -63,11 +64,12 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
             continue
 
         if controller.pinned_node and node_names is None:
-            node_names = _list_node_names(reader)
+            node_names = {each for names in reader.node_names(ANY_LABELS) for each in names}
         if controller.pinned_node and controller.pinned_node not in (node_names or ()):
             idle_names.append(name)
             continue
-        broken.append(BrokenWorkload(name, regression, controller.created_at, templates.was_updated(name)))
+        workload = BrokenWorkload(name, regression, controller.created_at, templates.was_updated(name))
+        broken.append(_with_its_node(reader, controller, workload))
         templates.note_broken(name, reader.now)
 
     return Survey(
@@ -76,6 +78,26 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
         broken=tuple(broken),
         idle_names=tuple(idle_names),
         usual_run_seconds=_usual_run_seconds(tallies) if reader.history is None else {},
+    )
+
+
+def _with_its_node(reader: WorkloadReader, controller: Controller, workload: BrokenWorkload) -> BrokenWorkload:
+    """Add what `NODE` stands for in a waiver of this workload, and put that word into the waiver that is printed."""
+    regression = workload.regression
+    node_names: tuple[str, ...] = (controller.pinned_node, regression.node_name)
+    is_for_one_node = False
+    if (labels := controller.node_requirements.mandatory_labels) and not controller.pinned_node:
+        selected = reader.node_names(",".join(sorted(labels)))
+        is_for_one_node = len(selected) <= 1
+        if is_for_one_node and selected:
+            node_names += selected[0]
+
+    waiver_name = for_any_node(regression.waiver_name, node_names)
+    return replace(
+        workload,
+        regression=replace(regression, waiver_name=waiver_name),
+        node_names=node_names,
+        may_name_a_former_node=is_for_one_node and waiver_name == regression.waiver_name,
     )
 
 
@@ -121,13 +143,3 @@ def _tally_pod(reader: WorkloadReader, manifest: Object) -> _PodTally | None:
     if not pod.is_healthy:
         tally.worst_pod = replace(pod, labels={}, node_requirements=_NO_REQUIREMENTS, claim_names=(), restart_counts={})
     return tally
-
-
-def _list_node_names(reader: WorkloadReader) -> set[str]:
-    """Return the name and the hostname of each Node."""
-
-    def read(manifest: Object) -> tuple[str, str]:
-        node = read_node_capabilities(manifest)
-        return node.name, node.hostname
-
-    return {name for names in reader.client.list(NODE, CLUSTER_WIDE, ANY_LABELS, read) for name in names}

@@ -5,7 +5,7 @@ from hashlib import sha256
 import pytest
 
 from guards.shared.preconditions import validate_waiver
-from guards.workloads.controllers import without_node
+from guards.shared.workload_waivers import without_node
 from guards.workloads.needs import read_node_requirements
 from tests.support.applications import (
     MEANWHILE,
