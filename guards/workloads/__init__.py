@@ -4,7 +4,9 @@ Start with `baseline`, which says what is expected afterwards, and `comparison`,
 `guards.core.gate.conditions.workloads` decides what a run does about one. See docs/workloads.md.
 
 - `pods` decides whether a pod works, and `restarts` whether it is crashing. `controllers` and `needs` parse its owner,
-  and what it needs from a Node. `node_tests` reads the results of the node test.
+  and what it needs from a Node.
+- `node_tests` reads the results of the node test, `outages` tells whether they are steady, and `node_verdicts` whether
+  they count against a successor or the cluster.
 - `survey` finds what is broken in the whole cluster, `templates` what has been updated, and `surveyor` repeats both.
 - `claims` finds the volumes that were on the old machine, and `messages` has the wording and the remedies.
 - `reader` sends the requests, and `monitor` repeats them in the background.

@@ -18,7 +18,7 @@ from datetime import timedelta
 from guards.core.workloads import STATIC_POD, Workload, WorkloadBaseline
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
-from guards.workloads.node_tests import read_node_tests
+from guards.workloads.node_tests import NodeTestReader
 from guards.workloads.pods import Pod, controller_of_owner
 from guards.workloads.reader import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
@@ -32,7 +32,7 @@ _MIN_READY_TIME = timedelta(seconds=10)
 
 def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool = False) -> WorkloadBaseline:
     """Return the Node's baseline, with the static pods and the DaemonSets first."""
-    outcomes = read_node_tests(view, node_name) if tests_nodes else {}
+    outcomes = NodeTestReader(view).read(node_name) if tests_nodes else {}
     node = view.node(node_name)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
@@ -64,7 +64,7 @@ def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool 
         workloads=tuple(workloads[:_MAX_WORKLOADS]),
         omitted_count=len(workloads[_MAX_WORKLOADS:]),
         taints=node.repelling_taints,
-        passed_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.passed_recently),
+        passed_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.works),
     )
 
 

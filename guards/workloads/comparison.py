@@ -29,14 +29,14 @@ from guards.core.workloads import (
     Workload,
     WorkloadBaseline,
 )
-from guards.shared.node_test import POD_TESTS, NodeTest, NodeTestResult
 from guards.shared.workload_waivers import for_any_node, is_workload_waived, without_node
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
-from guards.workloads.node_tests import read_node_tests
+from guards.workloads.node_tests import NodeHistory
+from guards.workloads.node_verdicts import find_failed_tests
 from guards.workloads.pods import Pod
 from guards.workloads.reader import (
     WorkloadView,
@@ -55,6 +55,7 @@ class _Context:
     baseline: WorkloadBaseline
     successor: NodeCapabilities
     policy: VolumePolicy
+    failed_tests: list[Regression]
 
     @property
     def node_names(self) -> tuple[str, ...]:
@@ -66,12 +67,18 @@ class _Context:
 
 
 def find_regressions(
-    view: WorkloadView, comparison: BaselineComparison, policy: VolumePolicy
+    view: WorkloadView,
+    comparison: BaselineComparison,
+    policy: VolumePolicy,
+    histories: dict[str, NodeHistory] | None = None,
 ) -> tuple[Regression, ...]:
-    """Return the first regressions that are not waived, in the order of the baseline."""
-    context = _Context(
-        view, baseline=comparison.baseline, successor=view.node(comparison.successor_node_name), policy=policy
-    )
+    """Return the first regressions that are not waived, in the order of the baseline.
+
+    `histories` gains the results of the node test. Pass it again when the comparison is repeated.
+    """
+    successor = view.node(comparison.successor_node_name)
+    failed_tests = find_failed_tests(view, comparison, policy.waivers, {} if histories is None else histories)
+    context = _Context(view, comparison.baseline, successor, policy, failed_tests)
     return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
 
 
@@ -87,7 +94,7 @@ def _distinct_regressions(context: _Context) -> Iterator[Regression]:
 
 def _all_regressions(context: _Context) -> Iterator[Regression]:
     """Yield the regressions of the Node first, because they can be the cause of those of its workloads."""
-    yield from _check_node_tests(context)
+    yield from context.failed_tests
     if context.baseline.taints is not None:
         for taint in context.successor.repelling_taints:
             if taint not in context.baseline.taints:
@@ -96,21 +103,6 @@ def _all_regressions(context: _Context) -> Iterator[Regression]:
     for workload in context.baseline.workloads:
         if not context.waives(f"{workload.namespace}/{workload.name}"):
             yield from _check_workload(context, workload)
-
-
-def _check_node_tests(context: _Context) -> Iterator[Regression]:
-    """Yield a regression for each test that the old Node passed, and that fails or has no result on the successor."""
-    owed_tests = [test for test in NodeTest if test in context.baseline.passed_tests]
-    if not owed_tests:
-        return
-    outcomes = read_node_tests(context.view, context.successor.name)
-    is_log_unreadable = outcomes[NodeTest.KUBELET].result is NodeTestResult.FAIL
-    for test in owed_tests:
-        outcome = outcomes[test]
-        if is_log_unreadable and test in POD_TESTS:
-            continue  # the test of the kubelet names the cause
-        if outcome.result in (NodeTestResult.FAIL, None):
-            yield messages.node_test_regression(context.successor, test, outcome)
 
 
 def _check_workload(context: _Context, workload: Workload) -> Iterator[Regression]:

@@ -2,8 +2,10 @@
 
 import shlex
 from collections.abc import Sequence
+from datetime import timedelta
 
 from guards.core.workloads import CrashingPod, Regression, Workload
+from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, Risk, Step, in_workload_cluster, inspection_remedy, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
@@ -76,21 +78,31 @@ def new_taint_regression(node: NodeCapabilities, taint: str) -> Regression:
     return Regression(f"taint/{taint.rpartition(':')[0]}", text, remedies=(remedy,))
 
 
-def node_test_regression(node: NodeCapabilities, test: NodeTest, outcome: NodeTestOutcome) -> Regression:
-    """Return the regression for a test that fails on the new Node, or has no result there."""
+def node_test_regression(node_name: str, test: NodeTest, outcome: NodeTestOutcome) -> Regression:
+    """Return the regression for a test that fails on a Node, or has no result there."""
     if outcome.result is None and test is not NodeTest.CLOCK:
-        text = f"the node test has no result on Node {node.name}: {outcome.detail}"
+        text = f"the node test has no result on Node {node_name}: {outcome.detail}"
         remedy = _suggest_kubectl_describe("daemonset", DAEMON_SET, NAMESPACE)
-        return Regression(f"{NAMESPACE}/{DAEMON_SET}", text, node_name=node.name, remedies=(remedy,))
+        return Regression(f"{NAMESPACE}/{DAEMON_SET}", text, node_name=node_name, remedies=(remedy,))
 
-    text = describe_failure(test, node.name) if outcome.result else f"the clock of {node.name} cannot be tested"
+    text = describe_failure(test, node_name) if outcome.result else f"the clock of {node_name} cannot be tested"
     if outcome.detail:
         text += f" ({outcome.detail})"
-    remedy = _suggest_kubectl_describe("node", node.name)
-    if test is NodeTest.KUBELET:
+    remedy = _suggest_kubectl_describe("node", node_name)
+    if test is NodeTest.KUBELET and "tls" in outcome.detail:
         advice = "check whether the kubelet's serving certificate awaits approval"
         remedy = in_workload_cluster(inspection_remedy(advice, _kubectl("", "get", "csr")))
-    return Regression(f"{NAMESPACE}/{test}", text, node_name=node.name, remedies=(remedy,))
+    return Regression(f"{NAMESPACE}/{test}", text, node_name=node_name, remedies=(remedy,))
+
+
+def relapse_regression(node_name: str, test: NodeTest, proof: timedelta) -> Regression:
+    """Return the regression for a test that passes now, but has failed again since it first passed."""
+    text = (
+        f"{describe_failure(test, node_name)} at times, unlike on the old Nodes, "
+        f"so the test {test} must pass for {format_duration(proof)}"
+    )
+    remedy = _suggest_kubectl_describe("node", node_name)
+    return Regression(f"{NAMESPACE}/{test}", text, node_name=node_name, remedies=(remedy,))
 
 
 def _controller_regression(controller: Controller, text: str) -> Regression:

@@ -35,7 +35,7 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.controllers import DAEMON_SET
-from guards.workloads.node_tests import MissingNodeTest, require_node_test
+from guards.workloads.node_tests import MissingNodeTest, NodeHistory, require_node_test
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.surveyor import Surveyor
 
@@ -77,6 +77,7 @@ class WorkloadMonitor:
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _baselines: dict[str, BaselineReading] = field(default_factory=dict)
     _comparisons: dict[BaselineComparison, ComparisonReading] = field(default_factory=dict)
+    _histories: dict[BaselineComparison, dict[str, NodeHistory]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self._surveyor = Surveyor(self.survey_session_factory or self.session_factory, self.clock)
@@ -116,7 +117,7 @@ class WorkloadMonitor:
     def _refresh_nodes(self) -> None:
         queries = self._queries
         for comparison in self._comparisons.keys() - set(queries.comparisons):
-            del self._comparisons[comparison]
+            del self._comparisons[comparison], self._histories[comparison]
         for node in self._baselines.keys() - set(queries.baseline_node_names):
             del self._baselines[node]
 
@@ -131,7 +132,8 @@ class WorkloadMonitor:
         if previous and self.clock.now() < _next_read_time(previous):
             return
 
-        result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters))
+        histories = self._histories.setdefault(comparison, {})
+        result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters, histories=histories))
         recreated_at = previous.recreated_at if previous else None
         # An error counts as a recreation too, because the next reading no longer knows the pods.
         if previous and _crashing_pods(previous):
@@ -187,7 +189,7 @@ def _read_baseline(reader: WorkloadReader, node: str, parameters: Parameters) ->
 
 
 def _compare(
-    reader: WorkloadReader, comparison: BaselineComparison, parameters: Parameters
+    reader: WorkloadReader, comparison: BaselineComparison, parameters: Parameters, histories: dict[str, NodeHistory]
 ) -> tuple[tuple[Regression, ...], dict[str, int]]:
     """Return the regressions, and the restarts of the successor's DaemonSets and static pods."""
     baseline = comparison.baseline
@@ -205,7 +207,7 @@ def _compare(
 
     reader = replace(reader, history=RestartHistory(usual_runs, comparison.restart_counts or {}))
     policy = VolumePolicy.from_parameters(parameters)
-    regressions = find_regressions(reader, replace(comparison, baseline=baseline), policy)
+    regressions = find_regressions(reader, replace(comparison, baseline=baseline), policy, histories)
 
     restart_counts: dict[str, int] = {}
     for pod in reader.pods_on(comparison.successor_node_name):

@@ -16,7 +16,7 @@ from guards.core.workloads import STATIC_POD, RestartHistory, Workload
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import get_str, get_time
+from guards.kube.fields import get_list, get_str, get_time, require_str
 from guards.kube.ports import Clock, Object
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
@@ -28,7 +28,25 @@ T = TypeVar("T")
 SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
-_LOG_LIMITS = "tailLines=60&limitBytes=65536"
+_MAX_LOG_BYTES = 2 * 1024 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class NodeState:
+    name: str
+    created_at: datetime | None
+    is_ready: bool
+    is_linux: bool
+
+
+def read_node_state(node: Object) -> NodeState:
+    conditions = [(get_str(each, "type"), get_str(each, "status")) for each in get_list(node, "status", "conditions")]
+    return NodeState(
+        name=require_str(node, "metadata", "name"),
+        created_at=get_time(node, "metadata", "creationTimestamp"),
+        is_ready=("Ready", "True") in conditions,
+        is_linux=get_str(node, "metadata", "labels", "kubernetes.io/os") in ("linux", ""),
+    )
 
 
 class WorkloadView(Protocol):
@@ -56,10 +74,12 @@ class WorkloadView(Protocol):
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         """Return the volume that is bound to a claim, unless the claim is newer than this time."""
 
-    def lease_renewed_at(self, node: str) -> datetime | None:
-        """Return the time in the Node's Lease, which is from the Node's own clock."""
+    def node_states(self) -> list[NodeState]: ...
 
-    def recent_log(self, pod: Pod, age: timedelta) -> str:
+    def lease_times(self, node: str = "") -> dict[str, datetime]:
+        """Return the time in the Lease of this Node, or of each. It is from the Node's own clock."""
+
+    def recent_log(self, pod: Pod, age: timedelta, max_lines: int) -> str:
         """Return the last lines that the pod's only container has printed within this time."""
 
 
@@ -100,6 +120,8 @@ class WorkloadReader:
     now: datetime
     history: RestartHistory | None = None  # see `read_pod`
     _pods_by_query: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
+    _node_states: list[NodeState] | None = None
+    _lease_times_by_query: dict[str, dict[str, datetime]] = field(default_factory=dict)
     _node_names_by_selector: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeCapabilities:
@@ -154,13 +176,25 @@ class WorkloadReader:
         volume_name = get_str(manifest, "spec", "volumeName")
         return self._get_by_name(VOLUME, CLUSTER_WIDE, volume_name, read=read_volume)
 
-    def lease_renewed_at(self, node: str) -> datetime | None:
-        lease = self._get_by_name(LEASE, HEARTBEAT_ACCESS[0].namespace, node, read=dict)
-        return get_time(lease or {}, "spec", "renewTime")
+    def node_states(self) -> list[NodeState]:
+        if self._node_states is None:
+            self._node_states = self.client.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node_state)
+        return self._node_states
 
-    def recent_log(self, pod: Pod, age: timedelta) -> str:
+    def lease_times(self, node: str = "") -> dict[str, datetime]:
+        def read(lease: Object) -> tuple[str, datetime | None]:
+            return get_str(lease, "metadata", "name"), get_time(lease, "spec", "renewTime")
+
+        if node not in self._lease_times_by_query:
+            kind = LEASE.where("metadata.name", node) if node else LEASE
+            leases = self.client.list(kind, HEARTBEAT_ACCESS[0].namespace, ANY_LABELS, read)
+            self._lease_times_by_query[node] = {name: time for name, time in leases if time}
+        return self._lease_times_by_query[node]
+
+    def recent_log(self, pod: Pod, age: timedelta, max_lines: int) -> str:
         path = f"/api/v1/namespaces/{quote(pod.namespace, safe='')}/pods/{quote(pod.name, safe='')}/log"
-        log = self.client.get_raw(f"{path}?sinceSeconds={age.total_seconds():.0f}&{_LOG_LIMITS}")
+        query = f"sinceSeconds={age.total_seconds():.0f}&tailLines={max_lines}&limitBytes={_MAX_LOG_BYTES}"
+        log = self.client.get_raw(f"{path}?{query}")
         return log.decode(errors="replace")
 
     def _list_pods(self, kind: Kind, namespace: str, selector: str) -> list[Pod]:

@@ -1,10 +1,12 @@
 """A workload cluster on the simulated machines: controllers, a scheduler, drains, kubelets and the node test.
 
 Pods are placed when a Node or a workload changes. Containers are played, and objects rendered, only when somebody
-looks. Times are seconds of the simulation.
+looks. The node test prints all the time, and has done so for an hour before the simulation. Times are seconds
+of the simulation.
 """
 
 import math
+from bisect import bisect_left
 from dataclasses import dataclass, field
 from datetime import timedelta
 from urllib.parse import parse_qs, urlsplit
@@ -18,6 +20,7 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 LONG_AGO = -86400.0
 PULL_SECONDS, ORPHAN_SECONDS, EVICTION_SECONDS, PRINT_SECONDS = 6, 50, 300, 15
+LOG_SECONDS = 3600
 DETAILS = {"pass": "ok", "fail": "timed out", "skip": "no other Node"}
 
 
@@ -71,6 +74,8 @@ class Pod:
     exits: int = 0
     streak: int = 0
     last: tuple[float, float] | None = None
+    log: list = field(default_factory=list)
+    """What the current container has printed: the time, and the lines of that round."""
 
     def play(self, now):
         workload = self.workload
@@ -181,7 +186,12 @@ class WorkloadCluster:
         self.lab, self.workloads, self.hosts = lab, [], {}
         self.extra_taints = lambda _host: []
         self.fails = lambda _host, _test: False
-        """Whether a test of the node test's pod fails for a reason that is local to this Node."""
+        """Whether a test of the node test's pod fails for a reason that is local to this Node.
+
+        It is called with the simulation's clock at the time of each line, which is negative before the start.
+        """
+        self.kubelet_error = lambda _host: None
+        """What a request for a log raises on this Node."""
         self.is_cut_off = self.lacks_certificate = nowhere
         self.edit_log = lambda _host, text: text
         self.skew = lambda _host: 0
@@ -196,6 +206,7 @@ class WorkloadCluster:
         self.coredns = self.add("Deployment", "coredns", namespace="kube-system", replicas=2)
         self.static_pods = [self.add("StaticPod", name, selector={CONTROL_PLANE: ""}, **system) for name in COMPONENTS]
         self.node_test = self.add("DaemonSet", node_test.DAEMON_SET, namespace=node_test.NAMESPACE, tolerates_all=True)
+        lab.after(0, self._keep_printing)
 
     @property
     def now(self):
@@ -378,16 +389,36 @@ class WorkloadCluster:
             raise Unreachable(f"HTTP 500: {target}: dial tcp: i/o timeout")
         if self.lacks_certificate(host):
             raise Unreachable(f"HTTP 500: {target}: remote error: tls: internal error")
-        pod.play(self.now)
-        since = self.now - int(parse_qs(url.query)["sinceSeconds"][0])
-        lines, at = [], pod.start + 1
-        if at < since:
-            at += math.ceil((since - at) / PRINT_SECONDS) * PRINT_SECONDS
-        results = {test: self._result(host, test) for test in node_test.POD_TESTS}
-        while at <= self.now:
-            lines += [f"{self.stamp(at, host)} {test} {each} {DETAILS[each]}\n" for test, each in results.items()]
-            at += PRINT_SECONDS
+        if error := self.kubelet_error(host):
+            raise error
+        self._print(pod)
+        query = parse_qs(url.query)
+        first = bisect_left(pod.log, (self.now - int(query["sinceSeconds"][0]),))
+        lines = [line for _, printed in pod.log[first:] for line in printed][-int(query["tailLines"][0]) :]
         return self.edit_log(host, "".join(lines)).encode()
+
+    def _keep_printing(self):
+        for pod in self.node_test.pods:
+            self._print(pod)
+        self.lab.after(PRINT_SECONDS, self._keep_printing)
+
+    def _print(self, pod):
+        """Add the lines that are due to the pod's log."""
+        host, engine, now = pod.host, self.lab.engine, self.now
+        pod.play(now)
+        if pod.log and pod.log[0][0] < pod.start:
+            pod.log = []
+        at = pod.log[-1][0] + PRINT_SECONDS if pod.log else max(pod.start + 1, now - LOG_SECONDS)
+        if at > min(now, host.offline_at):
+            return
+        results = {test: self._result(host, test) for test in node_test.POD_TESTS}
+        while at <= min(now, host.offline_at):
+            engine.elapsed_seconds = at
+            seen = {test: "fail" if self.fails(host, test) else each for test, each in results.items()}
+            stamp = self.stamp(at, host)
+            engine.elapsed_seconds = now
+            pod.log.append((at, [f"{stamp} {test} {each} {DETAILS[each]}\n" for test, each in seen.items()]))
+            at += PRINT_SECONDS
 
     def _result(self, host, test):
         def answers(pod):
@@ -401,8 +432,7 @@ class WorkloadCluster:
                 return "skip"
         elif test == "dns":
             servers = [pod for pod in self.coredns.pods if pod.host]
-        is_answered = servers is None or any(map(answers, servers))
-        return "pass" if is_answered and not self.fails(host, test) else "fail"
+        return "pass" if servers is None or any(map(answers, servers)) else "fail"
 
     def stamp(self, seconds, host=None):
         """Return the time by the API server's clock, or by that of a Node."""

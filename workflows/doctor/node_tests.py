@@ -10,24 +10,24 @@ from guards.checks.session import WorkloadCluster
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from guards.kube.fields import get_list, get_str
+from guards.kube.fields import get_str
 from guards.kube.ports import Clock, Object
-from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
+from guards.shared.node_test import DAEMON_SET, NAMESPACE
 from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE
-from guards.workloads.node_tests import NodeTestOutcome, read_node_tests
-from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader
+from guards.workloads.node_tests import NodeTestReader, Outcomes
+from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader, read_node_state
 from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
 
-MAX_NODES = 20  # each costs three requests
+MAX_NODES = 20  # each costs six requests
 
 
 @dataclass(frozen=True, slots=True)
 class NodeTestSurvey:
     daemon_set: Object | None = None
     ready_node_count: int = 0
-    outcomes_by_node: Mapping[str, Mapping[NodeTest, NodeTestOutcome]] = field(default_factory=dict)
+    outcomes_by_node: Mapping[str, Outcomes] = field(default_factory=dict)
     """Of the newest Ready Nodes. Empty if the cluster is not to have the test."""
     read_error: str = ""
 
@@ -56,23 +56,17 @@ def _read_survey(sessions: SessionFactory, clock: Clock, *, is_enabled: bool) ->
         daemon_set = next((found for found in daemon_sets if get_str(found, "metadata", "name") == DAEMON_SET), None)
         if daemon_set is None or not is_enabled:
             return NodeTestSurvey(daemon_set)
-        nodes = reader.list(NODE, CLUSTER_WIDE, "kubernetes.io/os=linux", _creation_and_name_if_ready)
+        nodes = reader.list(NODE, CLUSTER_WIDE, "kubernetes.io/os=linux", read_node_state)
 
-    newest_first = sorted(filter(None, nodes), reverse=True)
-    names = sorted(name for _, name in newest_first[:MAX_NODES])
+    ready = [node for node in nodes if node.is_ready]
+    newest_first = sorted(ready, key=lambda node: (str(node.created_at), node.name), reverse=True)
+    names = sorted(node.name for node in newest_first[:MAX_NODES])
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         outcomes = list(threads.map(partial(_read_node, sessions, clock), names))
     return NodeTestSurvey(daemon_set, len(newest_first), dict(zip(names, outcomes, strict=True)))
 
 
-def _creation_and_name_if_ready(node: Object) -> tuple[str, str] | None:
-    for condition in get_list(node, "status", "conditions"):
-        if get_str(condition, "type") == "Ready" and get_str(condition, "status") == "True":
-            return get_str(node, "metadata", "creationTimestamp"), get_str(node, "metadata", "name")
-    return None
-
-
-def _read_node(sessions: SessionFactory, clock: Clock, name: str) -> dict[NodeTest, NodeTestOutcome]:
+def _read_node(sessions: SessionFactory, clock: Clock, name: str) -> Outcomes:
     # Each thread needs its own client, which would reject a list that overtakes another as stale.
     with sessions() as reader:
-        return read_node_tests(WorkloadReader(reader, clock.now() + clock.server_ahead()), name)
+        return NodeTestReader(WorkloadReader(reader, clock.now() + clock.server_ahead())).read(name)

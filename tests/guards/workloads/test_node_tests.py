@@ -5,12 +5,13 @@ from datetime import timedelta
 import pytest
 
 from guards.core.workloads import BaselineComparison, WorkloadBaseline
-from guards.kube.errors import Forbidden, Invalid, Unreachable
-from guards.shared.node_test import DAEMON_SET, NAMESPACE
+from guards.kube.api.transport import ConnectionFailed
+from guards.kube.errors import Forbidden, Invalid, Unauthenticated, Unreachable
+from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET
 from guards.shared.preconditions import validate_waiver
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
-from guards.workloads.node_tests import read_node_tests
+from guards.workloads.node_tests import NodeTestReader
 from guards.workloads.reader import WorkloadReader
 from tests.support.applications import AFTER, NEW, app, stamp, up
 from tests.support.workloads import Listing, node
@@ -27,20 +28,27 @@ class Logs(Listing):
 
     def get_raw(self, path):
         self.paths.append(path)
-        answer = self.answers.pop(0)
+        answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
         if isinstance(answer, Exception):
             raise answer
         return answer.encode(errors="surrogateescape")
 
 
-def cluster(*answers, offset=0):
-    lease = {"kind": "Lease", "metadata": {"namespace": "kube-node-lease", "name": NEW}}
+def node_with_lease(name, offset=0, ready="True"):
+    lease = {"kind": "Lease", "metadata": {"namespace": "kube-node-lease", "name": name}}
     lease["spec"] = {"renewTime": stamp(AFTER + timedelta(seconds=offset))}
-    return Logs([lease, *app("DaemonSet", up(NEW), name=DAEMON_SET, namespace=NAMESPACE)], answers)
+    return [node(name) | {"status": {"conditions": [{"type": "Ready", "status": ready}]}}, lease]
+
+
+def cluster(*answers, offset=0, other_offsets=(0,)):
+    objects = [*node_with_lease(NEW, offset), *app("DaemonSet", up(NEW), name=DAEMON_SET, namespace=NAMESPACE)]
+    for index, other in enumerate(other_offsets):
+        objects += node_with_lease(f"other-{index}", other)
+    return Logs(objects, answers)
 
 
 def outcomes(client):
-    return read_node_tests(WorkloadReader(client, AFTER), NEW)
+    return NodeTestReader(WorkloadReader(client, AFTER)).read(NEW)
 
 
 def results(client):
@@ -59,7 +67,15 @@ def test_newest_line_counts_but_an_earlier_pass_is_remembered():
 
 
 @pytest.mark.parametrize(
-    "log", ["", f"{TIME} dns pass", f"{TIME} dns passed\n", f"{TIME} api fail \r{TIME} dns pass\n"]
+    "log",
+    [
+        "",
+        f"{TIME} dns pass",
+        f"{TIME} dns passed\n",
+        f"{TIME} api fail \r{TIME} dns pass\n",
+        "now dns pass\n",
+        f"{TIME[:-1]} dns pass\n",
+    ],
 )
 def test_incomplete_or_foreign_line_is_no_result(log):
     assert results(cluster(log))["dns"] is None
@@ -72,9 +88,51 @@ def test_log_cannot_pass_the_clock_or_write_to_a_terminal():
     assert len(read["api"].detail) <= 200
 
 
-@pytest.mark.parametrize(("offset", "result"), [(-41, "fail"), (-40, "pass"), (15, "pass"), (16, "fail")])
-def test_tolerance_of_the_clock(offset, result):
-    assert results(cluster(ALL_PASS, offset=offset))["clock"] == result
+@pytest.mark.parametrize(
+    ("offset", "others", "result"),
+    [
+        (-40, [900], "pass"),  # it agrees with our clock
+        (15, [900], "pass"),
+        (-41, [900], "fail"),
+        (16, [900], "fail"),
+        (860, [900], "pass"),  # it agrees with the other Node, whose Lease can be 10 seconds older
+        (925, [900], "pass"),
+        (859, [900], "fail"),
+        (926, [900], "fail"),
+        (900, [900, 0], "pass"),
+        (900, [900, 0, 0], "fail"),
+        (900, [], "skip"),
+    ],
+)
+def test_clock_must_agree_with_ours_or_with_half_of_the_other_nodes(offset, others, result):
+    assert results(cluster(ALL_PASS, offset=offset, other_offsets=others))["clock"] == result
+
+
+def test_old_lease_of_a_node_that_is_down_excuses_no_clock():
+    client = cluster(ALL_PASS, offset=-900)
+    client.objects += node_with_lease("dead", -900, ready="Unknown")
+    clock = outcomes(client)["clock"]
+    assert (clock.result, "15m behind" in clock.detail) == ("fail", True)
+
+
+def test_resolver_is_read_from_the_second_pod_if_the_first_does_not_print_it():
+    first = ALL_PASS.replace(f"{TIME} resolver pass\n", "")
+    assert results(cluster(first))["resolver"] is None
+    client = cluster(first, first, f"{TIME} resolver fail\n{TIME} dns fail\n")
+    client.objects += app("DaemonSet", up(NEW), name=RESOLVER_DAEMON_SET, namespace=NAMESPACE)
+    assert [test for test, result in results(client).items() if result != "pass"] == ["resolver"]
+
+
+def test_only_a_first_read_or_one_after_a_pause_asks_for_the_last_hour():
+    client, histories = cluster(ALL_PASS), {}
+    for seconds in (0, 30, 61):
+        NodeTestReader(WorkloadReader(client, AFTER + timedelta(seconds=seconds)), histories).read(NEW)
+    ages = [path.partition("sinceSeconds=")[2].partition("&")[0] for path in client.paths]
+    assert ages == ["45", "3600", "45", "45", "3600"]
+
+
+def test_pass_that_is_only_in_the_history_is_no_result():
+    assert results(cluster("", ALL_PASS))["dns"] is None
 
 
 def test_unreadable_log_fails_the_kubelet_and_passes_nothing_but_the_clock():
@@ -94,21 +152,64 @@ def test_container_that_has_not_started_blames_no_kubelet():
 
 def test_missing_permission_is_an_error_and_excuses_no_test():
     with pytest.raises(Forbidden):
-        outcomes(cluster(Forbidden("HTTP 403")))
+        outcomes(cluster(Forbidden('HTTP 403: User "reader" cannot get resource "pods/log" in API group ""')))
+
+
+KUBELET_403 = "Forbidden (user=kube-apiserver-kubelet-client, verb=get, resource=nodes, subresource(s)=[proxy])"
+
+
+@pytest.mark.parametrize(
+    ("error", "cause"),
+    [
+        (Unauthenticated("HTTP 401: the server has asked for the client to provide credentials"), "401"),
+        (Forbidden(f"HTTP 403: {KUBELET_403} ( pods/log node-test-x7k2p)"), "403"),
+        (Unreachable('HTTP 500: Get "https://10.0.0.6:10250/a": dial tcp: connection refused'), "refused"),
+        (ConnectionFailed("no answer within 10s"), "firewall"),
+    ],
+)
+def test_kubelet_that_refuses_or_is_closed_fails_its_test_and_no_certificate_request_is_blamed(error, cause):
+    (regression,) = regressions(cluster(error), "peers", "kubelet")
+    assert (regression.waiver_name, regression.node_name) == (f"{NAMESPACE}/kubelet", NEW)
+    assert cause in regression.text
+    assert [remedy.command for remedy in regression.remedies] == [f"kubectl describe node {NEW}"]
+
+
+def test_reader_stops_asking_for_logs_once_its_timeouts_are_spent():
+    client = cluster(ConnectionFailed("no answer within 10s"))
+    reader = NodeTestReader(WorkloadReader(client, AFTER), timeouts_left=3)
+    assert [reader.read(NEW)["kubelet"].result for _ in range(3)] == ["fail", "fail", None]
+    assert len(client.paths) == 3
 
 
 def test_node_without_a_pod_or_a_lease_has_no_result():
     assert set(results(Logs([], [])).values()) == {None}
 
 
-@pytest.mark.parametrize(("log", "held"), [("", []), (f"{TIME} peers fail\n", [f"{NAMESPACE}/peers"])])
-def test_waiver_of_the_daemon_set_accepts_a_missing_result_but_no_failure(log, held):
-    client = cluster(log)
-    client.objects.append(node(NEW))
-    baseline = WorkloadBaseline(node_name="old", read_at=AFTER, passed_tests=("peers",))
-    policy = VolumePolicy(waivers=(validate_waiver(f"workload/{NAMESPACE}/{DAEMON_SET}"),))
-    regressions = find_regressions(WorkloadReader(client, AFTER), BaselineComparison(baseline, NEW, AFTER), policy)
-    assert [regression.waiver_name for regression in regressions] == held
+def regressions(client, *required, waived=()):
+    baseline = WorkloadBaseline(node_name="old", read_at=AFTER, passed_tests=required)
+    policy = VolumePolicy(waivers=tuple(validate_waiver(f"workload/{NAMESPACE}/{name}") for name in waived))
+    return find_regressions(WorkloadReader(client, AFTER), BaselineComparison(baseline, NEW, AFTER), policy)
+
+
+NO_CERTIFICATE = Unreachable("HTTP 500: remote error: tls: internal error")
+
+
+@pytest.mark.parametrize(
+    ("answer", "waived", "held"),
+    [
+        ("", [DAEMON_SET], []),
+        ("", ["peers"], []),
+        ("", ["dns", "kubelet"], [DAEMON_SET]),
+        (f"{TIME} peers fail\n", [DAEMON_SET], ["peers"]),
+        (NO_CERTIFICATE, [], ["kubelet"]),
+        (NO_CERTIFICATE, ["kubelet"], [DAEMON_SET]),
+        (NO_CERTIFICATE, [DAEMON_SET], ["kubelet"]),
+        (NO_CERTIFICATE, ["kubelet", DAEMON_SET], []),
+    ],
+)
+def test_waiver_accepts_only_what_it_names(answer, waived, held):
+    found = regressions(cluster(answer), "peers", "kubelet", waived=waived)
+    assert [regression.waiver_name for regression in found] == [f"{NAMESPACE}/{name}" for name in held]
 
 
 def test_waiver_of_a_misspelled_test_is_rejected():

@@ -44,10 +44,14 @@ def test_failed_test_holds_until_its_printed_waiver_is_used(test):
     lab.assert_held(["w-1"], "w-3")
     waivers = set(re.findall(r"workload/[\w./-]*\w", lab.advice()))
     assert waivers == {f"workload/{NAMESPACE}/{test}"}
-    lab.rerun(waive=waivers.pop()).succeeded()
+    if test == "kubelet":  # without a log, the other tests have no result
+        lab.rerun(A_WHILE, waive=",".join(waivers))
+        lab.assert_held(["w-1"], f"workload/{NAMESPACE}/node-test")
+        waivers.add(f"workload/{NAMESPACE}/node-test")
+    lab.rerun(waive=",".join(waivers)).succeeded()
 
 
-@pytest.mark.parametrize("test", TESTS)
+@pytest.mark.parametrize("test", TESTS[:-1])
 def test_test_that_fails_on_the_old_nodes_holds_nothing_and_is_named(test):
     lab = workers()
     lab.apps.fail_test(test, everywhere)
