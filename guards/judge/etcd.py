@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.gate.machines.versions import default_etcd_version
+from guards.core.gate.machines.versions import NEWEST_LISTED_TALOS, default_etcd_version
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.releases import format_minor_version
@@ -31,6 +31,13 @@ class _Etcd(NamedTuple):
     origin: str  # such as "Talos v1.13"
     is_pinned: bool = False
     is_certain: bool = True
+    unlisted_talos: MinorVersion | None = None  # set if its Talos is newer than the table; `version` is then a minimum
+
+    def is_at_least(self, other: "_Etcd") -> bool:
+        """Return whether it is known to be no older than the other."""
+        if other.unlisted_talos:
+            return self.unlisted_talos is not None and self.unlisted_talos >= other.unlisted_talos
+        return self.version is not None and other.version is not None and self.version >= other.version
 
 
 def etcd_too_old(successor: Successor) -> Iterator[RuleFinding]:
@@ -57,15 +64,17 @@ def etcd_too_old(successor: Successor) -> Iterator[RuleFinding]:
         node = image.yaml_node
 
     versions = [member.version for member in members if member.version]
-    if joining.version is None or len(versions) < len(members):
-        unknown = next(etcd for etcd in (joining, *members) if etcd.version is None)
+    are_members_known = len(versions) == len(members)
+    if are_members_known and any(map(joining.is_at_least, members)):
+        return
+    if joining.version is None or joining.unlisted_talos or not are_members_known or joining.version >= min(versions):
+        unknown = next(etcd for etcd in (joining, *members) if etcd.version is None or etcd.unlisted_talos)
         text = f"whether a new machine can join etcd, because the etcd version of {unknown.origin} is unknown"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, node, text)
         return
-    if joining.version >= min(versions):
-        return
 
     older, newer = (f"etcd {major}.{minor}" for major, minor in (joining.version, min(versions)))
+    newer += " or newer" if any(member.unlisted_talos for member in members) else ""
     text = f"{joining.origin} brings {older}, which cannot join"
     if is_offline:
         text += f" once every other member runs {newer}, as in the earlier commit. `plan --context` tells if they do"
@@ -93,7 +102,7 @@ def _find_members(successor: Successor) -> list[_Etcd]:
         if pinned:
             members.append(pinned)
         elif talos := parse_minor_version(member.talos_version):
-            members.append(_Etcd(default_etcd_version(talos), f"Talos {format_minor_version(talos)}"))
+            members.append(_etcd_of_talos(talos, f"Talos {format_minor_version(talos)}"))
         else:
             members.append(_Etcd(None, "a member whose Node reports no Talos"))
     return members
@@ -117,7 +126,12 @@ def _bundled_etcd(successor: Successor) -> _Etcd:
     if talos is None:
         return _Etcd(None, "the Talos that it installs")
     origin = f"{'Talos' if running else 'talosVersion'} {format_minor_version(talos.version)}"
-    return _Etcd(default_etcd_version(talos.version), origin, is_certain=bool(running) and talos.is_certain)
+    return _etcd_of_talos(talos.version, origin, is_certain=bool(running) and talos.is_certain)
+
+
+def _etcd_of_talos(talos: MinorVersion, origin: str, *, is_certain: bool = True) -> _Etcd:
+    unlisted_talos = talos if talos > NEWEST_LISTED_TALOS else None
+    return _Etcd(default_etcd_version(talos), origin, is_certain=is_certain, unlisted_talos=unlisted_talos)
 
 
 def _pinned_etcd(successor: Successor) -> _Etcd | None:

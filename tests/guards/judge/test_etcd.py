@@ -48,7 +48,15 @@ def joining(new: str, members: str, **more) -> Successor:
         ("v1.10.9+v3.6.5", "v1.10.8+v3.6.4 v1.10.8+v3.6.4", ""),
         ("v1.10.9", "v1.10.8+v3.6.4 v1.10.8+v3.6.4", "error"),
         ("v1.13.9+3.7.1", "v1.14.0+3.7.1 v1.14.0+3.7.1", "error"),  # 3.7 does not start on that Talos
-        ("v1.99.0", "v1.14.0 v1.14.0", "not checked"),
+        # A Talos that the table lacks has its newest etcd, or a later one.
+        ("v1.13.9", "v1.99.0 v1.99.0", "error"),
+        ("v1.99.0+v3.6.12", "v1.99.0 v1.14.0", "error"),
+        ("v1.99.0", "v1.14.0 v1.14.0", ""),
+        ("v1.99.0", "v1.99.1 v1.99.1", ""),
+        ("v1.99.0", "v1.98.0 v1.98.0", ""),
+        ("v1.14.0", "v1.99.0 v1.14.0", ""),
+        ("v1.98.0", "v1.99.0 v1.99.0", "not checked"),
+        ("v1.99.0", "v1.14.0+v3.9.0 v1.14.0+v3.9.0", "not checked"),
         ("v1.14.0", "v1.99.0 v1.99.0", "not checked"),
         ("v1.13.9", "v1.14.0 unknown", "not checked"),
         ("v1.14.0+latest", "v1.14.0 v1.14.0", "not checked"),
@@ -104,6 +112,7 @@ def test_a_pin_in_a_server_class_is_not_assumed_of_the_members() -> None:
         ("v1.13.9", "v1.12.6", ""),
         ("v1.13.9", "v1.14.0", ""),
         ("v1.99.0", "v1.14.0", "not checked"),
+        ("v1.99.0", "v1.13.9", "warning"),
         ("v1.99.1", "v1.99.0", ""),
     ],
 )

@@ -154,8 +154,8 @@ def test_an_image_that_was_pinned_for_the_upgrade_keeps_the_revert_possible(lab:
     lab.run(acknowledge="true").succeeded()
 
 
-def test_an_unknown_talos_holds_nothing_and_is_reported(lab: Live) -> None:
-    commit(lab, "v1.99.0", "cp")
+def test_an_unknown_etcd_holds_nothing_and_is_reported(lab: Live) -> None:
+    commit(lab, f"{NEW}+latest", "cp")
     plan = lab.planned()
     assert errors(plan) == []
     assert ["not checked" in each.what for each in plan.insights if each.rule == "downgrade"] == [True]

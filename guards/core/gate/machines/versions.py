@@ -38,6 +38,8 @@ _ETCD_BY_TALOS: dict[tuple[int, ...], tuple[int, int]] = {
 
 Source: DefaultEtcdVersion in talos/pkg/machinery/constants.
 """
+NEWEST_LISTED_TALOS = max(_ETCD_BY_TALOS)
+"""Any later release has at least the etcd of this one."""
 
 
 def parse_version_numbers(version: str) -> list[int]:
@@ -240,8 +242,8 @@ def _worker_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolat
 
 
 def default_etcd_version(talos: tuple[int, ...]) -> tuple[int, int] | None:
-    """Return the etcd of a minor version of Talos, or None if the table lacks that version."""
-    return _ETCD_BY_TALOS.get(talos)
+    """Return the etcd of a minor version of Talos, or None if that is too old. For a newer one, it is a lower bound."""
+    return _ETCD_BY_TALOS.get(min(talos, NEWEST_LISTED_TALOS))
 
 
 def members_at_next_join(snapshot: Snapshot, pool: Pool) -> list[Machine]:
