@@ -55,6 +55,7 @@ DISRUPTION_BUDGET_ACCESS = (
 WORKLOAD_ACCESS = (
     *LOCAL_VOLUME_ACCESS,
     AccessRule("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)),
+    AccessRule(_CORE_GROUP, ("events",), verbs=("list",)),
 )
 """What `preconditions.workloads` needs."""
 NODE_TEST_ACCESS = (AccessRule(_CORE_GROUP, ("pods/log",), verbs=("get",), namespace=node_test.NAMESPACE),)

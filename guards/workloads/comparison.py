@@ -178,7 +178,7 @@ def _check_static_pod(context: _Context, workload: Workload) -> Iterator[Regress
     if not _expects_ready_pods(workload) and not _runs_on_a_peer(context, workload):
         return
     if pods:
-        yield messages.broken_pod_regression(workload, "does not work on the new Node", pods[0], claims=[])
+        yield _report_node_pod(context, workload, pods[0])
     else:
         yield messages.missing_static_pod_regression(workload, context.successor)
 
@@ -198,7 +198,7 @@ def _check_daemon_set(context: _Context, workload: Workload, daemon_set: Control
     if any(pod.is_healthy for pod in pods):
         return
     if pods:
-        yield messages.broken_pod_regression(daemon_set, "does not work on the new Node", pods[0], claims=[])
+        yield _report_node_pod(context, daemon_set, pods[0])
         return
     if not _expects_ready_pods(workload):
         return  # it was meant for the old Node alone
@@ -274,6 +274,12 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
         )
 
 
+def _report_node_pod(context: _Context, owner: Workload | Controller, pod: Pod) -> Regression:
+    """Name the broken pod of a DaemonSet or a static pod."""
+    pod = context.view.with_latest_event(pod)
+    return messages.broken_pod_regression(owner, "does not work on the new Node", pod, claims=[])
+
+
 def _report_broken_pod(
     context: _Context, owner: Workload | Controller, problem: str, broken_pods: list[Pod]
 ) -> Regression:
@@ -283,7 +289,7 @@ def _report_broken_pod(
     suspects = on_successor or unscheduled or broken_pods
     pod = min(suspects, key=lambda pod: pod.name)
     claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
-    return messages.broken_pod_regression(owner, problem, pod, claims)
+    return messages.broken_pod_regression(owner, problem, context.view.with_latest_event(pod), claims)
 
 
 def _current_requirements(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:

@@ -165,7 +165,7 @@ class NodeTestReader:
             if self._needs_older_lines(recent, read_at):
                 lines = self._read_lines(pod, HISTORY, _HISTORY_LINES)
         except (Invalid, NotFound):  # its container has not started, or the pod has just been deleted
-            reason = printable(pod.unhealthy_reason, _MAX_DETAIL_CHARS)
+            reason = printable(self.view.with_latest_event(pod).unhealthy_reason, _MAX_DETAIL_CHARS)
             return _without_results(f"pod {pod.name} is not running: {reason}")
         except (Unreachable, Forbidden) as error:
             failure = NodeTestOutcome(NodeTestResult.FAIL, _describe_kubelet_error(error))

@@ -4,9 +4,10 @@ The Ready condition alone does not show that a pod works: a container without a 
 two crashes. So `restarts` examines its containers too.
 """
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 from guards.core.workloads import STATIC_POD, RestartHistory
 from guards.kube.fields import (
@@ -28,6 +29,8 @@ from guards.workloads.restarts import read_container_runs, short_run_of
 _VIRTUAL_MACHINE_KIND = "VirtualMachineInstance.kubevirt.io"
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 """Marks the copy of a static pod that its kubelet keeps in the API."""
+_SANDBOX_ID = re.compile(r' "[0-9a-f]{64}"')
+"""It differs with each attempt, and would leave little room for the cause that follows it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +39,7 @@ class Pod:
 
     namespace: str
     name: str
+    uid: str
     node_name: str
     labels: Mapping[str, str]
     owner_kind: str
@@ -107,6 +111,7 @@ def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) 
     return Pod(
         namespace=namespace,
         name=name,
+        uid=get_str(pod, "metadata", "uid"),
         node_name=get_str(pod, "spec", "nodeName"),
         labels=get_metadata_map(pod, "labels"),
         owner_kind=owner_kind,
@@ -126,6 +131,23 @@ def read_pod(pod: Object, now: datetime, history: RestartHistory | None = None) 
         claim_names=tuple(filter(None, claim_names)),
         restart_counts=restart_counts,
     )
+
+
+def describe_latest_event(pod: Pod, events: Iterable[Object]) -> str:
+    """Return the reason and message of the pod's latest Event, or "". Of those in one second, a warning wins."""
+
+    def recency(event: Object) -> tuple[datetime, bool]:
+        time = get_time(event, "series", "lastObservedTime") or get_time(event, "lastTimestamp")
+        time = time or get_time(event, "eventTime") or datetime.min.replace(tzinfo=UTC)
+        return time.replace(microsecond=0), get_str(event, "type") == "Warning"
+
+    own_events = []
+    for event in events:
+        subject = get_dict(event, "involvedObject")
+        is_own = (get_str(subject, "kind"), get_str(subject, "uid")) == ("Pod", pod.uid)  # a StatefulSet reuses names
+        if is_own and get_str(event, "reason") != "SandboxChanged":  # that only announces the next attempt
+            own_events.append(event)
+    return _SANDBOX_ID.sub("", _format_reason(max(own_events, key=recency))) if own_events else ""
 
 
 def controller_of_owner(kind: str, name: str) -> tuple[str, str]:

@@ -6,7 +6,7 @@ of requests depends on the pods of one Node, and not on the size of the cluster.
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Protocol, TypeVar
@@ -15,19 +15,22 @@ from urllib.parse import quote
 from guards.core.workloads import STATIC_POD, RestartHistory, Workload
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import NotFound
+from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_list, get_str, get_time, require_str
 from guards.kube.ports import Clock, Object
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
 from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_controller
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, read_node_capabilities
-from guards.workloads.pods import Pod, read_pod
+from guards.workloads.pods import Pod, describe_latest_event, read_pod
 
 T = TypeVar("T")
 SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
+_EVENT = Kind("Event", "", "events", ("v1",))
+_MAX_EVENT_LISTS = 25
+"""For each, the API server goes through all Events of a namespace. A survey can find thousands of stuck pods."""
 _MAX_LOG_BYTES = 2 * 1024 * 1024
 
 
@@ -65,6 +68,9 @@ class WorkloadView(Protocol):
     def unscheduled_pods(self, namespace: str) -> list[Pod]: ...
 
     def pods_in(self, namespace: str, selector: str) -> list[Pod]: ...
+
+    def with_latest_event(self, pod: Pod) -> Pod:
+        """Add the latest Event to the `unhealthy_reason` of a pod that its kubelet has not set up. Never raises."""
 
     def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
         """Return None if it does not exist, or is being deleted."""
@@ -122,6 +128,7 @@ class WorkloadReader:
     _pods_by_query: dict[tuple[Kind, str, str], list[Pod]] = field(default_factory=dict)
     _node_states: list[NodeState] | None = None
     _lease_times_by_query: dict[str, dict[str, datetime]] = field(default_factory=dict)
+    _event_lists_left: int = _MAX_EVENT_LISTS
     _node_names_by_selector: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
 
     def node(self, name: str) -> NodeCapabilities:
@@ -156,6 +163,18 @@ class WorkloadReader:
 
     def pod(self, namespace: str, name: str) -> Pod | None:
         return self._get_by_name(POD, namespace, name, partial(read_pod, now=self.now))
+
+    def with_latest_event(self, pod: Pod) -> Pod:
+        if not (pod.node_name and pod.awaits_volumes and self._event_lists_left):
+            return pod
+        self._event_lists_left -= 1
+        try:
+            events = self.client.list(_EVENT.where("involvedObject.name", pod.name), pod.namespace, ANY_LABELS, dict)
+            event = describe_latest_event(pod, events)
+        except KubeError:  # the pod is broken either way
+            self._event_lists_left = 0
+            event = "unreadable"
+        return replace(pod, unhealthy_reason=f"{pod.unhealthy_reason}; latest event: {event}") if event else pod
 
     def controller(self, kind: str, namespace: str, name: str) -> Controller | None:
         controller = self._get_by_name(KINDS[kind], namespace, name, partial(read_controller, kind=kind))

@@ -356,6 +356,11 @@ class WorkloadCluster:
 
     def list(self, kind, namespace, labels, read):
         key, _, value = kind.field_selector.partition("=")
+        if kind.name == "Event":
+            assert key == "involvedObject.name"
+            pods = [pod for each in self.workloads if each.namespace == namespace for pod in each.pods]
+            stuck = [pod for pod in pods if pod.name == value and pod.host and pod.start == math.inf]
+            return [read(self._failed_mount(pod)) for pod in stuck]
         assert key in ("", "metadata.name", "spec.nodeName"), f"the field selector {key} is not modelled"
         name, node = (value if key == each else None for each in ("metadata.name", "spec.nodeName"))
         workloads = [each for each in self.workloads if namespace in ("", each.namespace)]
@@ -500,6 +505,14 @@ class WorkloadCluster:
             required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
             spec["affinity"] = {"nodeAffinity": required}
         return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": self._status(pod)}
+
+    def _failed_mount(self, pod):
+        metadata = self._pod(pod)["metadata"]
+        subject = {"kind": "Pod"} | {key: metadata[key] for key in ("namespace", "name", "uid")}
+        event = {"apiVersion": "v1", "kind": "Event", "involvedObject": subject, "type": "Warning"}
+        event["metadata"] = {"namespace": metadata["namespace"], "name": f"{pod.name}.17c0"}
+        message = 'MountVolume.SetUp failed for volume "data" : mount failed: exit status 32'
+        return event | {"reason": "FailedMount", "message": message, "lastTimestamp": self.stamp(self.now)}
 
     def _status(self, pod):
         host = pod.host

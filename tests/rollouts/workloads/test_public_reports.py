@@ -88,7 +88,7 @@ def test_nfs_mount_that_fails_costs_at_most_two_more_machines():
     lab = upgraded("cp", "w")
     lab.web.stick(on_upgraded_nodes)
     assert len(cost(lab, has_reached_a_new_node(lab.web))) <= 2
-    assert "ContainerCreating" in lab.advice()
+    assert "ContainerCreating; latest event: FailedMount" in lab.advice()
 
 
 @pytest.mark.deep
