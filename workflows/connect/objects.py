@@ -29,7 +29,13 @@ _RBAC_KINDS = tuple(
 ACCOUNT_KINDS = {kind.name: kind for kind in (SERVICE_ACCOUNT, SECRET, *_RBAC_KINDS)}
 """In the order of creation: Kubernetes deletes a token whose ServiceAccount does not exist."""
 DAEMON_SET = Kind("DaemonSet", "apps", "daemonsets", ("v1",))
-_POD_KINDS = (Kind("ConfigMap", "", "configmaps", ("v1",)), Kind("Service", "", "services", ("v1",)), DAEMON_SET)
+_POD_KINDS = (
+    Kind("ConfigMap", "", "configmaps", ("v1",)),
+    Kind("Service", "", "services", ("v1",)),
+    Kind("NetworkPolicy", "networking.k8s.io", "networkpolicies", ("v1",)),
+    Kind("PriorityClass", "scheduling.k8s.io", "priorityclasses", ("v1",)),
+    DAEMON_SET,
+)
 KINDS = {kind.name: kind for kind in (NAMESPACE, *ACCOUNT_KINDS.values(), *_POD_KINDS)}
 """The kinds of the accounts and of the node test, in the order of creation."""
 
@@ -198,7 +204,7 @@ def node_test_warnings(image: str, live: Mapping[ObjectRef, Object]) -> Iterator
     containers = get_list(live.get(NODE_TEST_DAEMON_SET, {}), "spec", "template", "spec", "containers")
     if image and image not in [get_str(container, "image") for container in containers]:
         yield (
-            f"preconditions.nodeTest runs an unprivileged pod on every Node, which must be able to pull {image} "
+            f"preconditions.nodeTest runs two unprivileged pods on every Node, which must be able to pull {image} "
             f"({NODE_TEST_DAEMON_SET})"
         )
 

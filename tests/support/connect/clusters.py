@@ -23,6 +23,8 @@ BUILT_IN = {
     "": ("v1", "Namespace Node ConfigMap Secret Service ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
     "rbac.authorization.k8s.io": ("v1", "Role RoleBinding ClusterRole ClusterRoleBinding"),
     "apps": ("v1", "DaemonSet"),
+    "networking.k8s.io": ("v1", "NetworkPolicy"),
+    "scheduling.k8s.io": ("v1", "PriorityClass"),
     "coordination.k8s.io": ("v1", "Lease"),
     "authorization.k8s.io": ("v1", ""),
     "cluster.x-k8s.io": ("v1beta2", "Cluster Machine"),

@@ -1,11 +1,11 @@
-"""A pod network of network namespaces, with no way out: a router with the Services, and one pod for each Node."""
+"""A pod network of network namespaces, with no way out: a router with the Services, and one for each Node."""
 
 import json
 import os
 import subprocess
 import sys
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from ipaddress import ip_network
 from pathlib import Path
@@ -22,18 +22,32 @@ START_POD = f"""set -e
 mount -t tmpfs tmpfs /var/run
 mkdir -p {program.ACCOUNT_FOLDER}
 mount --bind "$0" {program.ACCOUNT_FOLDER}
-mount --bind "$0/resolv.conf" /etc/resolv.conf
+mount --bind "$0/$1" /etc/resolv.conf
+shift
 exec "$@"
 """
 
 
 @dataclass
-class Pod:
-    node: str
-    address: str
+class Node:
+    """A Node's two pods. They share a network namespace and a log, and have the resolv.conf of their `dnsPolicy`."""
+
+    name: str
+    addresses: list[str]  # one in each family
     folder: Path
     namespace: int  # the process that holds it
-    process: subprocess.Popen | None = None
+    processes: list[subprocess.Popen] = field(default_factory=list)
+
+    @property
+    def address(self):
+        return self.addresses[0]
+
+    def set_cluster_dns(self, server, domain="cluster.local"):
+        search = f"{NAMESPACE}.svc.{domain} svc.{domain} {domain} lan"
+        (self.folder / "ClusterFirst").write_text(f"search {search}\nnameserver {server}\noptions ndots:5\n")
+
+    def set_resolvers(self, *servers):
+        (self.folder / "Default").write_text("search lan\n" + "".join(f"nameserver {each}\n" for each in servers))
 
     def lines(self):
         """Return the time, test, result and detail of each line of the log."""
@@ -43,30 +57,32 @@ class Pod:
     def results(self):
         return {test: result for _, test, result, _ in self.lines()}
 
-    def detail(self, name):
-        return [detail for _, test, _, detail in self.lines() if test == name][-1]
+    def details(self, name):
+        return [detail for _, test, _, detail in self.lines() if test == name]
 
     def peak_mebibytes(self):
-        status = dict(line.split(":", 1) for line in Path(f"/proc/{self.process.pid}/status").read_text().splitlines())
-        return int(status["VmHWM"].split()[0]) / 1024
+        statuses = (Path(f"/proc/{process.pid}/status").read_text() for process in self.processes)
+        return max(int(status.partition("VmHWM:")[2].split()[0]) / 1024 for status in statuses)
 
 
 class Network(ExitStack):
-    def __init__(self, folder, ranges):
+    def __init__(self, folder, *families):
+        """The Services are in the first family. `other_api` accepts no pod's token."""
         super().__init__()
-        self.folder, self.pods = folder, {}
-        services, self._pod_range = map(ip_network, ranges)
-        self.api, self.dns, self.resolver, self.service, self.nowhere = (str(services[n]) for n in (1, 10, 53, 80, 99))
-        self._is_ipv6 = services.version == 6
+        self.folder, self.nodes = folder, {}
+        services = ip_network(families[0][0])
+        self._pod_ranges = [ip_network(pods) for _, pods in families]
+        self.api, self.other_api, self.dns, self.service, self.nowhere = (str(services[n]) for n in (1, 2, 10, 80, 99))
+        self.resolver, self.slow_resolver = str(services[53]), str(services[54])
+        self._version = services.version
         self._authority = Authority(name="kubernetes")
 
     def start_router(self):
         self._router = self._new_namespace()
-        forwarding = "ipv6/conf/all/forwarding" if self._is_ipv6 else "ipv4/ip_forward"
-        addresses = (self.api, self.dns, self.resolver)
+        addresses = (self.api, self.other_api, self.dns, self.resolver, self.slow_resolver)
         self._shell(
             self._router,
-            f"echo 1 > /proc/sys/net/{forwarding}",
+            *(f"echo 1 > /proc/sys/net/{path}" for path in ("ipv4/ip_forward", "ipv6/conf/all/forwarding")),
             *(f"ip address add {address} dev lo" for address in addresses),
             f"ip route add blackhole {self.nowhere}",
         )
@@ -76,63 +92,73 @@ class Network(ExitStack):
         servers = self._start([*_enter(self._router), *command], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         assert servers.stdout.readline() == b"ready\n"
 
-    def add_node(self, node):
-        number = len(self.pods) + 1
-        gateway, address = self._pod_range[number * 4 + 1], self._pod_range[number * 4 + 2]
-        pod = self.pods[node] = Pod(node, str(address), self.folder / node, self._new_namespace())
-        prefix = address.max_prefixlen - 2
-        self._shell(
-            self._router,
-            f"ip link add name pod{number} type veth peer name eth0 netns {pod.namespace}",
-            f"ip address add {gateway}/{prefix} dev pod{number}",
-            f"ip link set pod{number} up",
-        )
-        self._shell(
-            pod.namespace,
-            f"ip address add {address}/{prefix} dev eth0",
-            "ip link set eth0 up",
-            f"ip route add default via {gateway}",
-        )
-        pod.folder.mkdir()
-        files = {"token": TOKEN, "namespace": NAMESPACE, "resolv.conf": f"search lan\nnameserver {self.resolver}\n"}
-        for name, text in (files | {"ca.crt": self._authority.crt.decode()}).items():
-            (pod.folder / name).write_text(text)
-        return pod
+    def add_node(self, name):
+        number = len(self.nodes) + 1
+        node = self.nodes[name] = Node(name, [], self.folder / name, self._new_namespace())
+        router = [f"ip link add name pod{number} up type veth peer name eth0 netns {node.namespace}"]
+        pod = ["ip link set eth0 up"]
+        for pod_range in self._pod_ranges:
+            gateway, address = pod_range[number * 4 + 1], pod_range[number * 4 + 2]
+            prefix = address.max_prefixlen - 2
+            node.addresses.append(str(address))
+            router.append(f"ip address add {gateway}/{prefix} dev pod{number}")
+            pod += [f"ip address add {address}/{prefix} dev eth0", f"ip route add default via {gateway}"]
+        self._shell(self._router, *router)
+        self._shell(node.namespace, *pod)
 
-    def publish(self, *pods):
+        node.folder.mkdir()
+        for file, text in {"token": TOKEN, "namespace": NAMESPACE, "ca.crt": self._authority.crt.decode()}.items():
+            (node.folder / file).write_text(text)
+        node.set_cluster_dns(self.dns)
+        node.set_resolvers(self.resolver)
+        return node
+
+    def publish(self, *nodes):
         """Make these the ready endpoints of the test's Service, as its controller and kube-proxy would."""
-        endpoints = [{"addresses": [pod.address], "conditions": {"ready": True}, "nodeName": pod.node} for pod in pods]
-        (self.folder / "endpoints.new").write_text(json.dumps(endpoints))
-        (self.folder / "endpoints.new").rename(self.folder / "endpoints.json")
+        is_dual_stack = _built("Service")[0]["spec"].get("ipFamilyPolicy") == "PreferDualStack"
+        slices = []
+        for index in range(len(self._pod_ranges) if is_dual_stack else 1):
+            ready = {"conditions": {"ready": True}}
+            endpoints = [ready | {"addresses": [node.addresses[index]], "nodeName": node.name} for node in nodes]
+            slices.append({"addressType": f"IPv{self._pod_ranges[index].version}", "endpoints": endpoints})
+        (self.folder / "slices.new").write_text(json.dumps(slices))
+        (self.folder / "slices.new").rename(self.folder / "slices.json")
         rules = ["-t nat -F PREROUTING", "-t nat -F POSTROUTING"]
-        for index, pod in enumerate(pods):
-            share = f"-m statistic --mode random --probability {1 / (len(pods) - index):.5f}"
-            rules.append(f"-t nat -A PREROUTING -d {self.service} {share} -j DNAT --to-destination {pod.address}")
-            rules.append(f"-t nat -A POSTROUTING -s {pod.address} -d {pod.address} -j MASQUERADE")
+        for index, node in enumerate(nodes):
+            share = f"-m statistic --mode random --probability {1 / (len(nodes) - index):.5f}"
+            rules.append(f"-t nat -A PREROUTING -d {self.service} {share} -j DNAT --to-destination {node.address}")
+            rules.append(f"-t nat -A POSTROUTING -s {node.address} -d {node.address} -j MASQUERADE")
         self.iptables(*rules)
 
-    def iptables(self, *rules):
-        self._shell(self._router, *(f"{'ip6tables' if self._is_ipv6 else 'iptables'} {rule}" for rule in rules))
+    def iptables(self, *rules, version=None):
+        command = "ip6tables" if (version or self._version) == 6 else "iptables"
+        self._shell(self._router, *(f"{command} {rule}" for rule in rules))
 
-    def run(self, pod, *, knows_service=True):
-        """Start the program of the ConfigMap with the DaemonSet's arguments."""
-        manifests = {manifest["kind"]: manifest for manifest in build_node_test("python:3")}
-        (container,) = manifests["DaemonSet"]["spec"]["template"]["spec"]["containers"]
-        _, *flags, path = container["command"]
-        (source := pod.folder / Path(path).name).write_text(manifests["ConfigMap"]["data"][source.name])
-        variables = {"NODE_NAME": pod.node, "KUBERNETES_SERVICE_HOST": self.api, "KUBERNETES_SERVICE_PORT": "443"}
+    def run(self, *nodes, knows_service=True):
+        """Start the program of the ConfigMap with each DaemonSet's arguments."""
+        variables = {"KUBERNETES_SERVICE_HOST": self.api, "KUBERNETES_SERVICE_PORT": "443", "PATH": os.environ["PATH"]}
         if knows_service:
-            prefix = manifests["Service"]["metadata"]["name"].upper().replace("-", "_")
+            prefix = _built("Service")[0]["metadata"]["name"].upper().replace("-", "_")
             variables[f"{prefix}_SERVICE_HOST"] = self.service
-        python = [sys.executable, "-S", *flags, source]  # -S leaves only the standard library
-        command = [*_enter(pod.namespace), "unshare", "--mount", "sh", "-c", START_POD, pod.folder, *python]
-        with (pod.folder / "log").open("w") as log:
-            pod.process = self._start(command, stdout=log, stderr=log, env=variables | {"PATH": os.environ["PATH"]})
+        for node in nodes:
+            for name, text in _built("ConfigMap")[0]["data"].items():
+                (node.folder / name).write_text(text)
+            for daemon_set in _built("DaemonSet"):
+                self._run_pod(node, daemon_set["spec"]["template"]["spec"], variables)
+
+    def _run_pod(self, node, spec, variables):
+        (container,) = spec["containers"]
+        _, *flags, path = container["command"]
+        # -S leaves only the standard library.
+        python = [sys.executable, "-S", *flags, node.folder / Path(path).name, *container["args"]]
+        start = ["unshare", "--mount", "sh", "-c", START_POD, node.folder, spec["dnsPolicy"]]
+        variables = variables | {each["name"]: node.name for each in container.get("env", ())}
+        with (node.folder / "log").open("a") as log:
+            process = self._start([*_enter(node.namespace), *start, *python], stdout=log, stderr=log, env=variables)
+        node.processes.append(process)
 
     def _new_namespace(self):
-        setup = "ip link set lo up"
-        if self._is_ipv6:
-            setup += " && echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad"
+        setup = "ip link set lo up && echo 0 > /proc/sys/net/ipv6/conf/default/accept_dad"
         command = ["unshare", "--net", "sh", "-c", f"{setup} && echo ready && exec cat"]
         holder = self._start(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert holder.stdout.readline() == b"ready\n"
@@ -145,6 +171,10 @@ class Network(ExitStack):
 
     def _shell(self, namespace, *commands):
         subprocess.run([*_enter(namespace), "sh", "-ec", "\n".join(commands)], check=True)
+
+
+def _built(kind):
+    return [manifest for manifest in build_node_test("python:3") if manifest["kind"] == kind]
 
 
 def _enter(namespace):

@@ -19,7 +19,8 @@ from workflows.site.sections.forms import (
 )
 
 _TALOSCTL_IMAGE = "ghcr.io/siderolabs/talosctl"
-NODE_TEST_IMAGE = "docker.io/library/python:3.13-alpine"
+NODE_TEST_IMAGE = "gcr.io/distroless/python3-debian13:nonroot"
+"""Each wiped Node pulls it without a login, so it is not on Docker Hub, which limits such pulls."""
 _DEPENDENTS = {"localVolumes": "allVolumes", "workloads": "nodeTest"}
 
 
@@ -108,9 +109,9 @@ class Preconditions(ClusterPreconditions):
     workload that breaks anywhere in the cluster. Needs `connect`.
     """
     node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = True
-    """Test each Node's pod network, access to the API, DNS, kubelet and clock, with a DaemonSet that `connect` deploys.
+    """Test each Node's pod network, access to the API, DNS, kubelet and clock, with DaemonSets that `connect` deploys.
     A new Node must pass each test that the old one passed. `workloads: false` turns it off too. You can name an
-    image with Python 3.11 or newer, which replaces `docker.io/library/python:3.13-alpine`.
+    image with Python 3.11 or newer, which replaces `gcr.io/distroless/python3-debian13:nonroot`.
     """
 
     @field_validator("node_test", mode="before")
