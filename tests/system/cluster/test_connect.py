@@ -21,7 +21,7 @@ from guards.kube.access import CAPI_GROUP, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import Forbidden
-from guards.shared.node_test import DAEMON_SET, NAMESPACE
+from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.local_volumes import read_local_volumes
 from tests.support.connect.clusters import item, machine_and_node, registered
@@ -93,9 +93,8 @@ class Lab:
         return path
 
     def objects(self) -> list[str]:
-        kinds = (
-            "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings,configmaps,services,daemonsets"
-        )
+        kinds = "serviceaccounts,secrets,roles,rolebindings,clusterroles,clusterrolebindings"
+        kinds += ",configmaps,services,networkpolicies,priorityclasses,daemonsets"
         return kubectl(self.workload, "get", kinds, "-A", "-l", ACCESS_LABEL, "-o", "name").split()
 
     def faults(self) -> list[str]:
@@ -203,14 +202,23 @@ def test_node_test_is_admitted_kept_current_and_removed(lab: Lab, monkeypatch: p
     ]
 
     lab.connect("--yes", preconditions={"nodeTest": "registry.test/python:3"})
-    daemon_set = json.loads(kubectl(lab.workload, "-n", NAMESPACE, "get", "daemonset", DAEMON_SET, "-o", "json"))
-    spec = daemon_set["spec"]["template"]["spec"]
-    assert spec["containers"][0]["image"] == "registry.test/python:3"
-    dry_run = ("create", "--dry-run=server", "-f", "-")
-    pod = item("v1", "Pod", f"{NAMESPACE}/node-test-x7k2p", spec=spec)
-    kubectl(lab.workload, *dry_run, given=json.dumps(pod))
-    with pytest.raises(AssertionError, match='violates PodSecurity "restricted'):
-        kubectl(lab.workload, *dry_run, given=json.dumps(pod | {"spec": spec | {"securityContext": {}}}))
+    for name in (DAEMON_SET, RESOLVER_DAEMON_SET):
+        the_pod_is_admitted(lab, name)
+
+    # An earlier version had one address family, a priority that preempts, and fewer objects.
+    earlier = {"spec": {"template": {"spec": {"priorityClassName": "system-node-critical", "dnsPolicy": "Default"}}}}
+    current = lab.objects()
+    for words in (
+        ("patch", f"service/{program.SERVICE}", "-p", json.dumps({"spec": {"ipFamilyPolicy": "SingleStack"}})),
+        ("patch", f"daemonset/{DAEMON_SET}", "-p", json.dumps(earlier)),
+        ("delete", f"daemonset/{RESOLVER_DAEMON_SET}", f"networkpolicy/{DAEMON_SET}", f"priorityclass/{NAMESPACE}"),
+    ):
+        kubectl(lab.workload, "-n", NAMESPACE, *words)
+    lab.connect(preconditions={"nodeTest": "registry.test/python:3"})
+    assert lab.objects() == current
+    the_pod_is_admitted(lab, DAEMON_SET)
+    policy = kubectl(lab.workload, "-n", NAMESPACE, "get", "service", "-o", "jsonpath={..ipFamilyPolicy}")
+    assert policy == "PreferDualStack"
 
     the_program_is_understood(lab, monkeypatch)
 
@@ -218,6 +226,17 @@ def test_node_test_is_admitted_kept_current_and_removed(lab: Lab, monkeypatch: p
     assert lab.objects() == []
     assert kubectl(lab.workload, "get", "namespace", NAMESPACE, "-o", "jsonpath={.status.phase}") == "Terminating"
     assert lab.connect("--undo").endswith("nothing was changed\n")
+
+
+def the_pod_is_admitted(lab: Lab, name: str) -> None:
+    daemon_set = json.loads(kubectl(lab.workload, "-n", NAMESPACE, "get", "daemonset", name, "-o", "json"))
+    spec = daemon_set["spec"]["template"]["spec"]
+    assert spec["containers"][0]["image"] == "registry.test/python:3"
+    dry_run = ("create", "--dry-run=server", "-o", "json", "-f", "-")
+    pod = item("v1", "Pod", f"{NAMESPACE}/{name}-x7k2p", spec=spec)
+    assert json.loads(kubectl(lab.workload, *dry_run, given=json.dumps(pod)))["spec"]["preemptionPolicy"] == "Never"
+    with pytest.raises(AssertionError, match='violates PodSecurity "restricted'):
+        kubectl(lab.workload, *dry_run, given=json.dumps(pod | {"spec": spec | {"securityContext": {}}}))
 
 
 def the_program_is_understood(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -228,6 +247,7 @@ def the_program_is_understood(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None
     (folder / "ca.crt").write_bytes((lab.workload.parent / "pki/ca.crt").read_bytes())
     server = urlsplit(connect(str(lab.workload)).server_url)
     monkeypatch.setattr(program, "ACCOUNT_FOLDER", folder)
+    monkeypatch.setattr(program, "_PEERS", program.PeerList())
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", server.hostname)
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
     monkeypatch.setenv("NODE_NAME", "host-1")
@@ -238,5 +258,17 @@ def the_program_is_understood(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None
     own = {"addressType": "IPv4", "endpoints": [{"addresses": ["10.244.0.2"], "nodeName": "host-1"}]}
     create(lab.workload, item("discovery.k8s.io/v1", "EndpointSlice", f"{NAMESPACE}/own", metadata=labels, **own))
     assert program.try_peers().result == "skip"
+
+    for name, family, address in (("second", "IPv4", "10.244.1.2"), ("third", "IPv6", "fd00:244:1::2")):
+        other = {"addressType": family, "endpoints": [{"addresses": [address], "nodeName": "host-2"}]}
+        create(
+            lab.workload, item("discovery.k8s.io/v1", "EndpointSlice", f"{NAMESPACE}/{name}", metadata=labels, **other)
+        )
+    peers = program.PeerList()
+    peers.read_next_page()
+    assert not peers.is_complete
+    peers.read_next_page()
+    assert (peers.is_complete, peers.sample()) == (True, [("IPv4", "10.244.1.2"), ("IPv6", "fd00:244:1::2")])
+
     (folder / "token").write_text("of-another-issuer")
     assert program.try_api() == ("fail", f"{server.hostname}: HTTP 401 Unauthorized")

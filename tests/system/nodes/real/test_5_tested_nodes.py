@@ -76,24 +76,29 @@ def lab(cluster: Lab, notifications: list[Object]) -> Lab:
     return cluster
 
 
-def pods(lab: Lab) -> dict[str, Object]:
-    """Return the pod of the node test on each Node."""
-    return {pod["spec"]["nodeName"]: pod for pod in lab.workload.get("-n", node_test.NAMESPACE, "pods")}
+def pods(lab: Lab) -> list[Object]:
+    """Return the pods of the node test, of which each Node has two."""
+    return lab.workload.get("-n", node_test.NAMESPACE, "pods")
 
 
-def results(lab: Lab, pod: Object) -> dict[str, str]:
-    """Return the pod's latest result of each test."""
-    lines = lab.workload("-n", node_test.NAMESPACE, "logs", "--tail=20", pod["metadata"]["name"]).splitlines()
-    return {test: result for _time, test, result, *_detail in map(str.split, lines)}
+def results(lab: Lab) -> dict[str, dict[str, str]]:
+    """Return each Node's latest result of each test."""
+    by_node: dict[str, dict[str, str]] = {}
+    for pod in pods(lab):
+        if pod["status"]["phase"] == "Running":
+            lines = lab.workload("-n", node_test.NAMESPACE, "logs", "--tail=60", pod["metadata"]["name"]).splitlines()
+            latest = {test: result for _time, test, result, *_detail in map(str.split, lines)}
+            by_node.setdefault(pod["spec"]["nodeName"], {}).update(latest)
+    return by_node
 
 
 def all_pods_pass(lab: Lab) -> bool:
-    passed = dict.fromkeys(node_test.POD_TESTS, "pass")
-    return [results(lab, pod) for pod in pods(lab).values()] == [passed] * MACHINES
+    return list(results(lab).values()) == [dict.fromkeys(node_test.POD_TESTS, "pass")] * MACHINES
 
 
-def peak_memory(node: str, pod: Object) -> float:
+def peak_memory(pod: Object) -> float:
     """Return the most MiB that the pod's process has had resident, including its libraries."""
+    node = pod["spec"]["nodeName"]
     container = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
     tasks = execute("docker", "exec", node, "ctr", "--namespace=k8s.io", "tasks", "list")
     pid = re.search(rf"{container} +(\d+)", tasks)[1]
@@ -135,7 +140,7 @@ def test_commit_that_drops_pod_traffic_costs_one_machine_and_is_reverted(lab: La
         cause = f"pods on {broken} cannot reach other Nodes"
         assert cause.lower() in notifications[-1]["text"].lower()
         assert cause.lower() in output_of(lab, "explain").lower()
-        failing = [node for node, pod in pods(lab).items() if results(lab, pod)["peers"] != "pass"]
+        failing = [node for node, latest in results(lab).items() if latest["peers"] != "pass"]
         assert failing == [broken]
         (gate,) = lab.management.get("rolloutpermits")
         (replacement,) = gate["status"]["replacements"].values()
@@ -163,6 +168,6 @@ def test_good_commit_replaces_every_machine_with_no_hold(lab: Lab, notifications
     assert all_pods_pass(lab)
     assert (figures["fewest nodes"], figures["fewest voters"]) == (MACHINES - 1, 2)
 
-    memory = {node: peak_memory(node, pod) for node, pod in pods(lab).items()}
+    memory = {pod["metadata"]["name"]: peak_memory(pod) for pod in pods(lab)}
     log(f"peak MiB of the node test: {memory}")
     assert max(memory.values()) < 30
