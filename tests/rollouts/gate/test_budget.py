@@ -26,8 +26,8 @@ def test_only_one_machine_is_down_at_a_time_when_nodes_are_slow_to_become_ready(
 
 def test_worker_permit_records_the_machine_sets_uid_generation_and_minimum_replicas():
     cluster = Cluster("w")
-    cluster.run(scope="workers").succeeded()
     uid = machine_sets_of(cluster, cluster.pool("w"))[0].uid
+    cluster.run(scope="workers").succeeded()
     assert [(g.entry["uid"], g.entry["generation"], g.entry["floor"]) for g in cluster.grants] == [
         (uid, 1, 2),
         (uid, 2, 1),
