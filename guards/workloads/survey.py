@@ -72,11 +72,16 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
         broken.append(_with_its_node(reader, controller, workload))
         templates.note_broken(name, reader.now)
 
+    began_at = reader.now.replace(microsecond=0)
+    created_at = {str(controller): controller.created_at for controller in controllers if controller.created_at}
     return Survey(
-        began_at=reader.now.replace(microsecond=0),
+        began_at=began_at,
         is_first=reader.history is None,
         broken=tuple(broken),
         idle_names=tuple(idle_names),
+        idle_created_at={name: created_at[name] for name in idle_names if name in created_at},
+        # Creation times have whole seconds, so a workload can still follow with the time at which the survey began.
+        newest_created_at=max((each for each in created_at.values() if each < began_at), default=None),
         usual_run_seconds=_usual_run_seconds(tallies) if reader.history is None else {},
     )
 
@@ -115,9 +120,10 @@ def _find_regression(controller: Controller, tally: _PodTally, *, counts_crashes
 def _usual_run_seconds(tallies: dict[str, _PodTally]) -> dict[str, int]:
     seconds_by_name = {}
     for name, tally in tallies.items():
-        if tally.works and tally.worst_pod and tally.worst_pod.is_crashing:
+        is_crashing = tally.worst_pod and tally.worst_pod.is_crashing
+        if tally.works and is_crashing:
             seconds_by_name[name] = 0
-        elif tally.works and tally.usual_run:
+        elif tally.usual_run and not is_crashing:
             seconds_by_name[name] = int(tally.usual_run.total_seconds())
     return seconds_by_name
 

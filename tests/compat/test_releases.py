@@ -40,6 +40,11 @@ ACCEPTED = {
     "config.stopUntilSubmit: removed",
     "python workflows.Site: lost stopUntilSubmit",
     "python workflows.Site: lost stopUntilSubmit=False",
+    # No revert is inferred. A migration drops the keys.
+    *(
+        f"export+enforce CustomResourceDefinition/rolloutpermits.capi-rollout.github.io v1alpha1.status.workloads.{key}: removed"  # noqa: E501
+        for key in ("controlPlaneReplaced", "oldTemplates")
+    ),
     # `protect` has one level.
     "python workflows.Site.is_strict: removed",
     # Rehearsals run under the gate, so these end with other exit codes.

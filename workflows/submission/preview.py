@@ -1,8 +1,8 @@
 """Read the cluster once at `submit`, and say what the operator should know about the new run.
 
-A run can end a stop, which nobody should do by accident. It also ends at its deadline, and its Workflow has room for
-only a limited number of machines. A large cluster can exceed either limit, so this module makes the same forecast as
-the run's first poll.
+A run can end a stop, and can replace machines again although a workload is broken. Nobody should do either by accident.
+It also ends at its deadline, and its Workflow has room for only a limited number of machines. A large cluster can
+exceed either limit, so this module makes the same forecast as the run's first poll.
 """
 
 from datetime import datetime, timedelta
@@ -10,8 +10,11 @@ from datetime import datetime, timedelta
 from guards.core.checkpoint import with_history
 from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
 from guards.core.gate import commands
+from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.holds.order import control_plane_run_holds
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
 from guards.core.poll import Poll
@@ -33,11 +36,11 @@ from guards.runner.requests import with_missed_ending
 from workflows.live.mode import read_template_mode
 from workflows.terminal.target import Target
 
-_MAX_NAMED_MACHINES = 10
+_MAX_NAMES = 10
 
 
 def describe_new_run(client: Client, target: Target, sequence_started_at: datetime | None = None) -> list[str]:
-    """Return what the run does to a stop, and a warning if it would outlast its deadline or outgrow its Workflow."""
+    """Return what the run does to a stop and a fault, and a warning if it would exceed one of its limits."""
     try:
         mode = read_template_mode(client, target.namespace, target.parameters)
         parameters = mode.resolve_parameters(target.parameters, target.arguments)
@@ -52,7 +55,27 @@ def describe_new_run(client: Client, target: Target, sequence_started_at: dateti
     # The new run has used no time and replaced no machine yet.
     limits = [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]
     stop_lines = _describe_stop(client, target, poll, lease_state, sequence_started_at)
-    return [*stop_lines, *(f"warning: {finding}" for finding in limits)]
+    return [*stop_lines, *_describe_fault(poll), *(f"warning: {finding}" for finding in limits)]
+
+
+def _describe_fault(poll: Poll) -> list[str]:
+    """Return the lines that name what the last run saw broken, and the machines that this one may still replace."""
+    if not poll.parameters.enforce or poll.parameters.repair:
+        return []
+    baseline = rollout_baseline(poll)
+    causes = [join_truncated(baseline.owed_names, most=_MAX_NAMES)] if baseline and baseline.owed_names else []
+    for record in open_replacements(poll):
+        wait = poll.run_state.broken_workloads.get(record.successor_name)
+        if wait and record.workload_baseline:
+            causes.append(wait.reason)
+    if not causes:
+        return []
+
+    lines = ["These workloads were broken when a run last looked:", *(f"  {cause}" for cause in dict.fromkeys(causes))]
+    if names := sorted(machine.name for machine in machines_to_go_again(poll)):
+        machines = f"{format_count(len(names), 'machine')} of this rollout again"
+        return [*lines, f"This run may still replace {machines}: {join_truncated(names, most=_MAX_NAMES)}"]
+    return [*lines, "Until they work again, this run replaces no healthy machine."]
 
 
 def _describe_stop(
@@ -106,4 +129,4 @@ def _describe_release(poll: Poll, pool: Pool) -> str:
     names = sorted({machine.name for machine in machines if not machine.deleting_since})
     if not names:
         return ""
-    return f"  {format_count(len(names), 'machine')} of {pool}: {join_truncated(names, most=_MAX_NAMED_MACHINES)}"
+    return f"  {format_count(len(names), 'machine')} of {pool}: {join_truncated(names, most=_MAX_NAMES)}"

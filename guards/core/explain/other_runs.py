@@ -35,7 +35,12 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
 
     workflow = replace(
-        poll.run_state.workflow, is_stopping=False, earlier_stop=Stop(), leaves_workers=False, queued_runs=()
+        poll.run_state.workflow,
+        is_stopping=False,
+        earlier_stop=Stop(),
+        leaves_workers=False,
+        is_automatic=False,
+        queued_runs=(),
     )
     if poll.run_state.workflow.is_stopping:
         workflow = replace(workflow, recorded_stop=Stop(scopes=SCOPES))  # newer than this step's copy of the record

@@ -7,6 +7,7 @@ A wait delays either the completion of a replacement, which a skip ends, or the 
 gate lets through.
 """
 
+import shlex
 from collections.abc import Iterator
 
 from guards.core.explain.retry_runs import suggest_retries
@@ -14,14 +15,24 @@ from guards.core.explain.skipping import skip_hooks_remedies, skip_or_close_reme
 from guards.core.gate import commands
 from guards.core.gate.conditions.remedies import overrides_unless_last_copy
 from guards.core.gate.plan import plan
+from guards.core.gate.replacements.baselines import build_comparison, skip_workloads_remedy, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
-from guards.core.gate.replacements.hooks import are_after_hooks_due, blame_key
+from guards.core.gate.replacements.hooks import are_after_hooks_due, blame_key, find_successor
 from guards.core.gate.replacements.records import open_replacements, pool_reference
+from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.messages.remedies import Purpose, Remedy, Step, safe_remedy, sort_by_risk
+from guards.shared.messages.remedies import (
+    Purpose,
+    Remedy,
+    Step,
+    in_workload_cluster,
+    inspection_remedy,
+    safe_remedy,
+    sort_by_risk,
+)
 from guards.shared.messages.rules import look_up_rule
 
 _MAX_REPLACEMENTS_IN_WARNING = 2  # for how many the override's warning lists what would be skipped
@@ -37,11 +48,27 @@ def remedies_for_wait(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     # A wait that tells the operator to see `explain` must get a further remedy here: a retry if one is possible, and
     # otherwise a way to skip the wait.
     needs_further_remedy = refers_to_explain and not retries
-    if needs_further_remedy or not own_remedies:
+    if wait.rule == "workload" and not own_remedies:
+        remedies += _unsteady_workload_remedies(poll)
+    elif needs_further_remedy or not own_remedies:
         started = [replacement for replacement in open_replacements(poll) if replacement.removal_started_at]
         remedies += _skip_remedies(poll, wait, started)
-        remedies += _override_remedies(poll, wait, started)
+        overrides = list(_override_remedies(poll, wait, started))
+        if overrides and all(remedy.is_last_resort for remedy in remedies):
+            remedies.append(commands.explain_remedy(poll))  # an override is never the only thing to do
+        remedies += overrides
     return sort_by_risk(remedies)
+
+
+def _unsteady_workload_remedies(poll: Poll) -> Iterator[Remedy]:
+    """Yield the remedies for workloads that pass at this moment, but never do so for long enough."""
+    records = [record for record in open_replacements(poll) if build_comparison(poll, record)]
+    for record in (*records, *(() if records else watched_records(poll))):
+        if successor := find_successor(poll, record):
+            command = shlex.join(("kubectl", "describe", "node", successor.node_name))
+            yield in_workload_cluster(inspection_remedy(f"check Node {successor.node_name}", command))
+    yield revert_commit_remedy(poll)
+    yield from (skip_workloads_remedy(poll, record) for record in records)
 
 
 def _cause_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:

@@ -27,7 +27,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.removal_checks import describe_other_outages
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import gate_of, machines_in_set
-from guards.core.gate.machines.health import is_down, is_reverted
+from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import is_retried
@@ -36,9 +36,10 @@ from guards.core.gate.machines.versions import could_join_now, find_blocking_ske
 from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
 from guards.core.gate.replacements.hooks import configured_hooks, find_successor
 from guards.core.gate.replacements.records import completion_waits, open_replacements, retried_records
+from guards.core.gate.replacements.rollout_machines import has_further_commit, is_from_this_rollout
 from guards.core.gate.replacements.running_hooks import is_in_hook_stage
 from guards.core.model import Machine, MachineSet, Pool
-from guards.core.poll import Poll
+from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.parameters import Scope
@@ -111,10 +112,16 @@ def _build_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machine
         return retry
     # For a pool's only machine, nothing tells a revert from a correction, and the retry finishes either.
     is_alone = len(poll.snapshot.machines_in_pool(pool)) == 1
-    if (is_alone or is_reverted(poll, pool, successor)) and _is_best_first_remedy(poll, record, successor):
+    if (is_alone or lags_behind_its_pool(poll, pool, successor)) and _is_best_first_remedy(poll, record, successor):
         # This purpose marks the retry as the last step of a revert, which ranks it first.
         return replace(retry, purpose=Purpose.FINISH)
     return retry
+
+
+def lags_behind_its_pool(poll: Poll, pool: Pool, successor: Machine) -> bool:
+    """Return whether the successor is outdated, and the spec that it would get is seen to run on another machine."""
+    peers = poll.snapshot.machines_in_pool(pool)
+    return bool(successor.outdated_reasons) and any(is_available(each) and not each.outdated_reasons for each in peers)
 
 
 def _is_best_first_remedy(poll: Poll, record: Replacement, successor: Machine) -> bool:
@@ -165,7 +172,11 @@ def _plan_revert(poll: Poll, pool: Pool, successor: Machine) -> _RevertPlan:
     if successor.outdated_reasons:
         another_goes_first = any(machine_set.is_outdated for machine_set in older_sets)
     else:
-        commits.append(f"revert or correct the last change to {pool}{revert_limit(poll.snapshot)}")
+        # To revert a revert would bring back the bad spec.
+        change = (
+            "commit a working spec of" if has_further_commit(poll, pool) else "revert or correct the last change to"
+        )
+        commits.append(f"{change} {pool}{revert_limit(poll.snapshot)}")
         another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
 
     if not another_goes_first or is_down(successor, poll):
@@ -196,6 +207,8 @@ def _can_revert_to(poll: Poll, pool: Pool, machine_set: MachineSet) -> bool:
     if pool.is_topology_managed:
         return False  # the topology controller clones the templates under new names, which yields a new MachineSet
     for machine in machines_in_set(poll.snapshot, pool, machine_set):
+        if is_from_this_rollout(poll, machine):
+            return False  # its spec may be the bad one
         reverted = replace(pool, version=machine.version)
         for control_plane in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
             if find_blocking_skew(reverted, control_plane):
@@ -273,7 +286,7 @@ def _retry_as_remedy(
     defers_checks = preparation.needs_shutdown or not record.awaits_only_workloads
     submit = _submit_step(poll, successor, defers_checks=defers_checks)
     pool = find_record_pool(poll, record)
-    if pool and not preparation.needs_commit and not is_reverted(poll, pool, successor):
+    if pool and not preparation.needs_commit and not lags_behind_its_pool(poll, pool, successor):
         submit = replace(submit, text=submit.text + successor_note(poll, pool))
 
     loss = Risk.SAFEGUARDS if _storage_verifies_copies(poll, record) else Risk.DATA

@@ -7,6 +7,7 @@ comparison with that baseline. Both take requests to the workload cluster, which
 from collections.abc import Iterator
 from datetime import timedelta
 
+from guards.core.gate.conditions.faults import awaits_first_survey
 from guards.core.gate.conditions.whole_cluster import is_whole_cluster_wait, needs_last_survey, needs_survey
 from guards.core.gate.conditions.workloads import needs_baseline
 from guards.core.gate.machines.removals import Removal, removal_candidates
@@ -45,7 +46,7 @@ def workload_queries(poll: Poll) -> WorkloadQueries:
 
 def _is_survey_due(poll: Poll) -> bool:
     """Return whether the run waits for nothing but a survey, or something is broken. A survey lists all pods."""
-    if needs_last_survey(poll) or lacks_baseline(poll):
+    if needs_last_survey(poll) or lacks_baseline(poll) or awaits_first_survey(poll):
         return True
     if rollout_baseline(poll) and any(wait.rule == "workload" and wait.urgent for wait in poll.run_state.waits):
         return True  # the operator who is paged should see all that is broken

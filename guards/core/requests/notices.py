@@ -20,9 +20,9 @@ from guards.core.explain.remedies import down_machine_remedies, offered_repair_r
 from guards.core.explain.stopped_pools import without_ordinary_run
 from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import describe_owed
-from guards.core.gate.replacements.baselines import revert_commit_remedy
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
+from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import (

@@ -3,7 +3,7 @@
 The trigger fires for every edit of the control plane, also for one of `replicas`. A commit to the workers alone waits
 for a person, and such an edit must not release it. So a triggered run takes workers in only two cases:
 
-- Its change replaces or updates control-plane machines, or reverts a commit that did.
+- Its change replaces or updates control-plane machines, or outdates only the successors of open replacements.
 - It continues a rollout that was asked for, and the workers still have the specs of that request.
 
 Otherwise its request has only the control plane in its scope. The run gives no worker a permit, and ends with
@@ -16,7 +16,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 
-from guards.core.gate.machines.health import is_reverted, spec_applied_at
+from guards.core.gate.machines.health import spec_applied_at
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import (
@@ -60,7 +61,7 @@ def find_worker_claim(poll: Poll, record: RequestRecord, created_at: datetime) -
 
 
 def _changes_machines(poll: Poll, control_plane: Pool, record: RequestRecord, created_at: datetime) -> bool:
-    """Return whether the edits that have had no run replace or update machines, or revert a commit that did.
+    """Return whether the edits that have had no run replace or update machines, or outdate only unproven workers.
 
     Outdated machines alone do not show that: an earlier commit or an expiring certificate can be the cause.
     """
@@ -73,12 +74,12 @@ def _changes_machines(poll: Poll, control_plane: Pool, record: RequestRecord, cr
             return is_renewed
         was_triggered = request.submission.origin is Origin.TRIGGER
         is_own_work = request.scope is Scope.WORKERS or _has_same_workers(poll, request)
-        return (is_renewed and is_own_work) or (was_triggered and _only_reverts_workers(poll))
+        return (is_renewed and is_own_work) or (was_triggered and _has_only_unproven_workers_left(poll))
 
     if not _has_new_machine_spec(control_plane, record):
         return False
     is_pending = bool(control_plane.unknown_state_reasons) or has_machines_to_change(poll)
-    return is_pending or is_renewed or _only_reverts_workers(poll)
+    return is_pending or is_renewed or _has_only_unproven_workers_left(poll)
 
 
 def _has_new_machine_spec(control_plane: Pool, record: RequestRecord) -> bool:
@@ -106,15 +107,11 @@ def _renews_every_machine(poll: Poll, control_plane: Pool, created_at: datetime)
     )
 
 
-def _only_reverts_workers(poll: Poll) -> bool:
-    """Return whether workers are outdated, and a revert is the cause for each."""
-    reverted = [
-        is_reverted(poll, pool, machine)
-        for pool in poll.snapshot.pools_in_scope(Scope.WORKERS)
-        for machine in poll.snapshot.machines_in_pool(pool)
-        if machine.outdated_reasons
-    ]
-    return bool(reverted) and all(reverted)
+def _has_only_unproven_workers_left(poll: Poll) -> bool:
+    """Return whether workers are outdated, and each is the successor in an open replacement."""
+    successor_names = {record.successor_name for record in tracked_records(poll).replacements}
+    names = {machine.name for machine in poll.snapshot.machines_in_scope(Scope.WORKERS) if machine.outdated_reasons}
+    return bool(names) and names <= successor_names
 
 
 def _continues_a_request(poll: Poll, record: RequestRecord) -> bool:
@@ -150,7 +147,7 @@ def record_withdrawn_change(poll: Poll, record: RequestRecord) -> RequestRecord:
         return record
     machines = poll.snapshot.machines_in_pool(control_plane)
     has_begun = any(spec_applied_at(machine) >= request.submission.created_at for machine in machines)
-    if has_begun or has_machines_to_change(poll) or _only_reverts_workers(poll):
+    if has_begun or has_machines_to_change(poll) or _has_only_unproven_workers_left(poll):
         return record
     return replace(record, request=replace(request, scope=Scope.CONTROL_PLANE, changes_control_plane=False))
 

@@ -169,7 +169,7 @@ def test_revert_keeps_the_working_successor_while_its_own_first_one_is_broken():
     assert lab.removed == ["cp-1", "cp-2", "cp-4"]
 
 
-def test_revert_of_both_scopes_finishes_with_the_printed_retries():
+def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry():
     lab = broken()
     lab.commit("cp")
     lab.advance(3)
@@ -179,11 +179,8 @@ def test_revert_of_both_scopes_finishes_with_the_printed_retries():
     lab.revert("cp")
     lab.revert("w")
     lab.advance(5)
-    for successor in ("w-4", "w-5"):
-        advice = lab.explain(lab.runs[-1])
-        assert f"--machine {successor}" in advice
-        run = lab.rerun(4 * MINUTE if successor == "w-4" else 30 * MINUTE, repairMachines=successor)
-    run.succeeded()
+    lab.rerun(30 * MINUTE).succeeded()
+    assert lab.removed[5:] == ["w-4", "w-5", "cp-4", "cp-5", "cp-6"]
 
 
 @pytest.mark.parametrize("pool", ["cp", "w"])

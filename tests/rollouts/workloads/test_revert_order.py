@@ -1,7 +1,5 @@
 """A commit changes several pools, and breaks a StatefulSet's member in only some. Its revert begins with those."""
 
-import re
-
 import pytest
 
 from tests.rollouts.explaining import WithAnOperator
@@ -126,16 +124,11 @@ def test_run_waits_without_a_timeout_while_the_broken_pool_soaks():
     assert lab.reverted == ["x-3", "w-3", "w-4"]
 
 
-def test_revert_that_covers_the_control_plane_asks_for_a_retry_and_then_finishes():
+def test_revert_that_covers_the_control_plane_still_begins_with_the_broken_successor():
     lab = Database(("cp", "w", "x"), "x-3")
     lab.run(2400)
     lab.stop_and_revert()
     pages = len(lab.urgent)
-    run = lab.run(900, stuckAfter="4m")
-    assert lab.reverted == []
-    (page,) = lab.urgent[pages:]
-    assert "--machine x-3" in page.text
-    assert "--machine x-3" in re.search("capi-rollout submit .*", lab.explain(run))[0]
-
-    lab.rerun(repairMachines="x-3").succeeded()
+    lab.run(stuckAfter="4m").succeeded()
+    assert lab.urgent[pages:] == []
     assert lab.reverted == ["x-3", "cp-4", "cp-5", "cp-6", "w-3", "w-4"]

@@ -443,14 +443,6 @@ def test_revert_finishes_however_many_machines_were_replaced(pool, count):
     assert lab.urgent == pages
 
 
-def test_correction_is_no_revert_even_after_every_machine_was_replaced():
-    lab, app = bystander()
-    lab.on_removal("w-2", app.crash)
-    lab.run(A_WHILE + MINUTE)
-    lab.change(lab.commit, "w", seconds=3 * MINUTE)
-    lab.assert_held(["w-1", "w-2"], "shop/app")
-
-
 def test_revert_of_one_pool_frees_no_machine_of_another():
     lab, app = bystander(pools=("cp", "w"))
     lab.on_removal("cp-1", app.crash)

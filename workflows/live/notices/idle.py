@@ -18,15 +18,16 @@ from guards.core.explain.skipping import find_stored_record, skip_or_close_remed
 from guards.core.explain.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
+from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import (
     needs_workload_comparison,
-    revert_commit_remedy,
     skip_workloads_remedy,
 )
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import needs_run_to_complete
+from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -43,7 +44,7 @@ from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
 from workflows.live.next_run import submit_command, unacknowledged_failures
 from workflows.live.notices.quorum import lost_quorum_notices
-from workflows.live.notices.retries import has_reverted_successor, retry_remedies
+from workflows.live.notices.retries import has_lagging_successor, retry_remedies
 from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 
@@ -80,7 +81,7 @@ def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedie
         rule="workload",
         what=cause,
         cause=cause,
-        impact="Until they work again, no healthy machine goes, and no run succeeds.",
+        impact="Until they work again, no run succeeds, and no healthy machine goes that the rollout has not replaced.",
         remedies=(inspect, revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
 
@@ -204,8 +205,8 @@ def _awaiting_run_notice(
         headline = workload_details[0]
         message = f"{headline}, as the last run saw; {message}"
         workload_details.append("No run is active, so that is what the last one saw")
-        workload_remedies = _inspect_or_revert_remedies(situation, workload_wait)
-    if has_reverted_successor(situation.poll, replacement):
+        workload_remedies = list(inspect_or_revert_remedies(situation.poll, workload_wait))
+    if has_lagging_successor(situation.poll, replacement):
         workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
     submit_commands: list[str] = []
     for remedy in submit_remedies:
@@ -258,11 +259,6 @@ def _describe_last_wait(situation: Situation, replacement: Replacement) -> list[
     if stored and stored.available_at and stored.wait_message != replacement.wait_message:
         return [f"The last run waited for {stored.wait_message}."]
     return []
-
-
-def _inspect_or_revert_remedies(situation: Situation, wait: Wait) -> list[Remedy]:
-    revert = revert_commit_remedy(situation.poll)
-    return [remedy for remedy in wait.remedies if remedy.purpose is Purpose.INSPECT or remedy == revert]
 
 
 def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait | None:

@@ -11,8 +11,7 @@ A retry that still has that flag gets a warning of its own from `unfinished_reve
 
 from collections.abc import Iterator
 
-from guards.core.explain.retry_runs import NO_FAILING_CHECK, suggest_retries
-from guards.core.gate.machines.health import is_reverted
+from guards.core.explain.retry_runs import NO_FAILING_CHECK, lags_behind_its_pool, suggest_retries
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import needs_workload_comparison
@@ -66,7 +65,7 @@ def _can_take_back(situation: Situation, replacement: Replacement) -> bool:
     """Return whether a run can replace a reverted successor. One that is down may need an operator first."""
     poll = situation.poll
     successor = find_successor(poll, replacement)
-    if successor is None or not has_reverted_successor(poll, replacement):
+    if successor is None or not has_lagging_successor(poll, replacement):
         return False
     next_machines: list[Machine] = []
     for pool_plan in plan(poll):
@@ -75,11 +74,11 @@ def _can_take_back(situation: Situation, replacement: Replacement) -> bool:
     return (successor in next_machines or is_available(successor)) and can_submit(situation)
 
 
-def has_reverted_successor(poll: Poll, replacement: Replacement) -> bool:
-    """Return whether the successor still has the spec of a commit that has been reverted."""
+def has_lagging_successor(poll: Poll, replacement: Replacement) -> bool:
+    """Return whether the successor lacks the spec that other machines of its pool have, as after a revert."""
     successor = find_successor(poll, replacement)
     pool = find_record_pool(poll, replacement)
-    return successor is not None and pool is not None and is_reverted(poll, pool, successor)
+    return successor is not None and pool is not None and lags_behind_its_pool(poll, pool, successor)
 
 
 def _is_ordinary_run_enough(replacement: Replacement, retries: tuple[Remedy, ...]) -> bool:

@@ -1,6 +1,6 @@
 """The holds that keep the order: unavailable machines first, then the control plane, then the workers.
 
-Among the workers, a revert begins with the pool in which a workload is broken.
+Among workers that are replaced again, the pool in which a workload is broken goes first.
 
 A `PermitRequest` asks whether one removal may get its permit now. A hold objects by yielding a finding.
 
@@ -12,8 +12,8 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import machines_with_data
+from guards.core.gate.conditions.fault_order import broken_outdated_workers, fault_rank
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
-from guards.core.gate.conditions.reverts import broken_reverted_workers, revert_rank
 from guards.core.gate.conditions.successors import unfinished_control_plane_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_worst_case_down, is_gate_open
@@ -73,18 +73,18 @@ def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
 
 
 def _broken_successor_goes_first(request: PermitRequest) -> Iterator[Finding]:
-    """Keep a healthy worker, whatever the budget, while a revert can remove a broken one sooner in another pool."""
+    """Keep a healthy worker, whatever the budget, while a broken one can be replaced sooner in another pool."""
     poll = request.poll
     pool = request.pool
     removal = request.removal
     if pool.scope is not Scope.WORKERS or removal.takes_only_unavailable or is_named_retry(poll, pool, removal):
         return
 
-    rank = revert_rank(poll, pool)
+    rank = fault_rank(poll, pool)
     for other in poll.snapshot.pools:
-        if revert_rank(poll, other) < rank:
-            names = join_machine_names(broken_reverted_workers(poll, other))
-            yield Finding("order", f"the revert of {other} goes first, because a workload is broken on {names}")
+        if fault_rank(poll, other) < rank:
+            names = join_machine_names(broken_outdated_workers(poll, other))
+            yield Finding("order", f"{other} goes first, because a workload is broken on {names}")
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:

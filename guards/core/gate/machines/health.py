@@ -113,23 +113,6 @@ def spec_applied_at(machine: Machine) -> datetime:
     return update_end_time(machine) or machine.created_at
 
 
-def is_reverted(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether the change that created the machine was reverted, rather than corrected by a further change.
-
-    After a revert, the machine is outdated, while an older MachineSet or an older machine is up to date.
-    """
-    if not machine.outdated_reasons:
-        return False
-    for machine_set in pool.machine_sets:
-        if machine_set.uid == machine.machine_set_uid:
-            break
-        if not machine_set.is_outdated:
-            return True
-
-    up_to_date = [peer for peer in poll.snapshot.machines_in_pool(pool) if not peer.outdated_reasons]
-    return any(spec_applied_at(peer) < spec_applied_at(machine) for peer in up_to_date)
-
-
 def time_until_health_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
     times_left = []

@@ -45,6 +45,7 @@ from guards.core.gate.replacements.checks import checks_for_pools, find_check_wa
 from guards.core.gate.replacements.cluster_baseline import with_cluster_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
 from guards.core.gate.replacements.hooks import after_hook_waits, are_after_hooks_due, find_successor, has_machine_hooks
+from guards.core.gate.replacements.rollout_machines import with_rollout_machines
 from guards.core.gate.replacements.soak import replacement_soak_waits, soak_time
 from guards.core.model import Machine
 from guards.core.poll import Poll
@@ -117,7 +118,7 @@ def current_records(poll: Poll) -> ReplacementRecords:
     records, closed = poll.memoize(_compute_records)
     if not poll.parameters.enforce:
         return records
-    records = with_cluster_baseline(poll, with_passed_records(poll, records, closed))
+    records = with_rollout_machines(poll, with_cluster_baseline(poll, with_passed_records(poll, records, closed)))
     return replace(records, last_copy_names=last_copy_workers(poll), released_targets=deleting_targets(poll))
 
 

@@ -3,8 +3,8 @@
 For example, the control plane must roll first but the run covers only the workers. The run then fails with a remedy,
 instead of waiting for its timeout. The finding that says why is the "blocker".
 
-There is no dead end in watch mode, or while a permit can be granted. A run that was asked to stop, a run with a retry
-queued behind it and a repair run have rules of their own. For any other run, these cases are tried in order:
+There is no dead end in watch mode, or while a permit can be granted. A run that was asked to stop, a run that must let
+a queued one pass and a repair run have rules of their own. For any other, these cases are tried in order:
 
 1. The operator has asked for a retry that is impossible. A retry replaces a faulty successor once more. The operator
    names it with `--machine` (the parameter `repair_machines`) in a run that is not a repair run.
@@ -30,7 +30,12 @@ from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_g
 from guards.core.gate.replacements.records import retried_records
 from guards.core.poll import Poll
 from guards.core.rollout.rules.repair import operator_needed_finding
-from guards.core.rollout.rules.stopping import completed_stop_finding, queued_retry_finding, replacements_to_finish
+from guards.core.rollout.rules.stopping import (
+    completed_stop_finding,
+    queued_cure_finding,
+    queued_retry_finding,
+    replacements_to_finish,
+)
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import BudgetScope, Scope
@@ -44,8 +49,8 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
         return None
     if poll.run_state.workflow.is_stopping:
         return completed_stop_finding(poll)
-    if queued_retry := queued_retry_finding(poll):
-        return queued_retry
+    if made_way := queued_retry_finding(poll) or queued_cure_finding(poll):
+        return made_way
     if poll.parameters.repair:
         return operator_needed_finding(poll)
     if retry_refusal := _find_impossible_retry(poll):

@@ -1,4 +1,4 @@
-"""End a run between two machines, because an operator has asked it to stop or has queued a retry behind it.
+"""End a run between two machines, because an operator has asked it to stop or has queued a run that it must let pass.
 
 A run that stops after the current machine grants no further permit. It keeps running until the open replacements are
 complete, including their hooks. But a wait for a broken successor never ends, and the run that would replace that
@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.gate import commands
+from guards.core.gate.conditions.faults import pools_awaiting_a_person
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.hooks import are_after_hooks_due, find_successor
@@ -78,6 +79,17 @@ def queued_retry_finding(poll: Poll) -> Finding | None:
     return None
 
 
+def queued_cure_finding(poll: Poll) -> Finding | None:
+    """Return the finding that ends the run because a fault holds machines that a queued run may replace, or None."""
+    queued_runs = poll.run_state.workflow.queued_runs
+    if not queued_runs or not pools_awaiting_a_person(poll) or usable_permits(poll) or has_running_hooks(poll):
+        return None
+    if not all(only_waits(poll, record) for record in replacements_to_finish(poll)):
+        return None
+    text = f"the run makes way for {queued_runs[0].name}, because only a person's run may replace machines again"
+    return _made_way_finding(poll, Finding("new-run", text))
+
+
 def _made_way_finding(poll: Poll, cause: Finding) -> Finding:
     watch = inspection_remedy("follow that run", commands.cli(poll, "watch"))
     return replace(cause, remedies=(watch,), key=MADE_WAY_KEY)
@@ -87,7 +99,7 @@ def may_make_way(poll: Poll) -> bool:
     """Return whether a queued run could end this one, so that the queue is worth reading."""
     if poll.run_state.workflow.is_stopping:
         return any(only_waits(poll, record) for record in replacements_to_finish(poll))
-    return bool(_outdated_successors(poll))
+    return bool(_outdated_successors(poll) or pools_awaiting_a_person(poll))
 
 
 def is_left_to_next_run(poll: Poll) -> bool:

@@ -21,10 +21,11 @@ from tests.guards.core.gate.replacements.test_workload_rules import (
     WEB,
     compared,
     reading,
+    released,
     waits_before,
 )
 from tests.support.core.builders import after
-from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_machine, with_snapshot
+from tests.support.gate.polls import cases, make_poll, permit, record, with_gate, with_snapshot
 from tests.support.gate.second_check import violated_invariants
 
 PASSED = replace(RECORD, passed_at=after(-600))
@@ -122,25 +123,31 @@ def test_only_an_enforcing_run_watches_a_successor_that_has_passed(enforce, name
     assert [each.name for each in current_records(compared(reading(), enforce=enforce)).passed] == names
 
 
-def after_a_revert(poll):
-    """Return the poll with w-1 as the only machine from before the reverted commit."""
-    return with_machine(with_machine(poll, "w-2", created_at=after(-7200)), "w-3", created_at=after(-3600))
-
-
 @pytest.mark.parametrize(("name", "is_held"), [("w-3", False), ("w-2", True)])
 def test_revert_may_take_a_watched_successor_without_a_current_result(name, is_held):
-    assert bool(waits_before(after_a_revert(watching(w="new old old")), name)) is is_held
+    assert bool(waits_before(released(watching(w="new old old"), "w-3"), name)) is is_held
 
 
 def test_revert_may_take_a_successor_that_has_passed_before_the_broken_one():
     earlier = replace(PASSED, name="w-9", successor_name="w-2")
     poll = watching(passed=[earlier], w="new old old", records=[RECORD])
-    assert waits_before(after_a_revert(poll), "w-2") == []
+    assert waits_before(released(poll, "w-2", "w-3"), "w-2") == []
 
 
 @pytest.mark.parametrize(("answer", "expected"), [(FAILING, {"replacement"}), (reading(), set())])
 def test_second_check_refuses_a_working_machine_while_a_passed_successor_is_broken(answer, expected):
     assert violated_invariants(watching(answer), permit("w-old", 1)) == expected
+
+
+@pytest.mark.parametrize(
+    ("names", "expected"), [((), {"replacement", "order"}), (("w-1", "w-2"), set())], ids=["old", "released"]
+)
+def test_second_check_lets_only_a_released_worker_pass_an_owed_workload_and_the_control_plane(names, expected):
+    poll = released(watching(passed=[], cp="old old old"), *names)
+    gate = poll.snapshot.gate
+    baseline = replace(gate.records.cluster_baseline, owed_names=("Deployment shop/web",))
+    poll = with_gate(poll, replace(gate, records=replace(gate.records, cluster_baseline=baseline)))
+    assert violated_invariants(poll, permit("w-old", 1)) == expected
 
 
 def test_second_check_allows_a_machine_that_is_down_beside_a_broken_successor():

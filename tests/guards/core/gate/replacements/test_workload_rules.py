@@ -15,12 +15,10 @@ from guards.core.gate.conditions.workloads import (
     needs_baseline,
     workload_waits,
 )
-from guards.core.gate.machines.health import is_reverted
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.plan import PoolGatePlan
 from guards.core.gate.queries import workload_queries
 from guards.core.gate.replacements.baselines import (
-    REVERT_COMMIT_REMEDY,
     build_comparison,
     comparison_waits,
     find_baseline,
@@ -34,17 +32,21 @@ from guards.core.gate.replacements.records import (
     open_replacements,
     other_replacements,
 )
+from guards.core.gate.replacements.rollout_machines import REVERT_COMMIT_REMEDY
+from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
 from guards.core.rollout.messages.active_run import wait_step_alarms
 from guards.core.rollout.rules.waiting import with_waits
 from guards.core.rollout.standby import with_wait_state
+from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.workloads import (
     CONTROL_PLANE_COMPONENTS,
     BaselineComparison,
     BaselineReading,
+    ClusterBaseline,
     ComparisonReading,
     Regression,
     Workload,
@@ -56,15 +58,14 @@ from guards.shared.messages.remedies import Risk, safe_remedy
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened, removal
 from tests.support.gate.polls import (
-    OLD,
     SOAK,
     cases,
     machine_of,
-    machine_set,
     make_poll,
     permit,
     pool_of,
     record,
+    with_gate,
     with_machine,
     with_snapshot,
 )
@@ -221,29 +222,9 @@ def test_broken_workloads_name_their_pool_even_after_a_record_without_a_baseline
     assert find_broken_workloads(poll)["w-3"].pool == "MachineDeployment w"
 
 
-@pytest.mark.parametrize(("earlier_set", "expected"), [("w-new", True), ("w-older", False)])
-def test_machine_is_reverted_if_an_earlier_machine_set_is_up_to_date_again(earlier_set, expected):
-    poll = make_poll(w=OLD, w_pool={"machine_sets": (machine_set(earlier_set, 0), machine_set("w-old", 3))})
-    assert is_reverted(poll, pool_of(poll, "w"), machine_of(poll, "w-1")) is expected
-
-
 def test_neither_a_repair_nor_the_successor_itself_is_held():
     assert waits_before(compared(FAILING, w="broken old new"), "w-1", Loss.BROKEN) == []
     assert waits_before(compared(FAILING), "w-3") == []
-
-
-REVERTS = {
-    "newer than an up-to-date peer": ("old old new", "w-1", False),
-    "without the broken pod": ("old old new", "w-2", True),
-    "up to date itself": ("new old new", "w-1", True),
-    "no peer is up to date": (OLD, "w-1", True),
-}
-
-
-@pytest.mark.parametrize(("workers", "name", "is_held"), **cases(REVERTS))
-def test_reverted_machine_with_the_broken_pod_may_go(workers, name, is_held):
-    poll = with_machine(compared(FAILING, w=workers), name, created_at=after(-7200))
-    assert bool(waits_before(poll, name)) is is_held
 
 
 EARLIER = {
@@ -353,9 +334,36 @@ def test_successor_that_went_down_after_its_checks_holds_the_next_machine(stuck_
     assert wait.remedies[-1].command.endswith("--workloads")
 
 
-def test_reverted_machine_still_waits_for_a_replacement_that_it_cannot_cure():
+def released(poll, *names, is_automatic=False):
+    """Return the poll of a run for the present specs, in which a commit has outdated these machines during a fault."""
+    gate = poll.snapshot.gate
+    old_names = tuple(machine.name for machine in poll.snapshot.machines if machine.name not in names)
+    baseline = ClusterBaseline(read_at=after(-7200), has_begun=True, old_names=old_names, released_names=names)
+    pins = {
+        pool.uid: replace(create_pinned_pool(pool), template_fingerprint=pool.template_fingerprint)
+        for pool in poll.snapshot.pools
+    }
+    run_state = replace(poll.run_state, pinned_pools=pins, workflow=WorkflowState(is_automatic=is_automatic))
+    gate = replace(gate, records=replace(gate.records, cluster_baseline=baseline))
+    return with_gate(replace(poll, run_state=run_state), gate)
+
+
+AGAIN = {
+    "with the broken pod": (["w-1"], "w-1", False, False),
+    "in an automatic run": (["w-1"], "w-1", True, True),
+    "from before the rollout": ([], "w-1", False, True),
+    "while an up-to-date successor is to blame": (["w-2"], "w-2", False, True),
+}
+
+
+@pytest.mark.parametrize(("names", "name", "is_automatic", "is_held"), **cases(AGAIN))
+def test_machine_goes_again_past_a_failing_comparison(names, name, is_automatic, is_held):
+    assert bool(waits_before(released(compared(FAILING), *names, is_automatic=is_automatic), name)) is is_held
+
+
+def test_machine_that_goes_again_still_waits_for_a_replacement_that_it_cannot_cure():
     later = replace(record("cp", "cp-3", workload_baseline=LATER, available_at=after(-900)), opened_at=after(-1000))
-    poll = with_machine(compared(FAILING, records=[RECORD, later]), "w-1", created_at=after(-7200))
+    poll = released(compared(FAILING, records=[RECORD, later]), "w-1")
     assert [wait.key for wait in waits_before(poll, "w-1")] == [ROUTINE_WAIT_KEY]
 
 

@@ -1,0 +1,135 @@
+"""Remember which machines a rollout has not replaced yet, and which of its own a commit has outdated during a fault.
+
+`guards.core.gate.conditions.faults` decides by these lists what a fault holds. They are names in the cluster's
+baseline, because a restore from a backup renews every creation time.
+
+For example, a rollout begins with w-1, w-2 and w-3, which are *old*. It replaces w-1 with w-4, and an application
+breaks. A commit then outdates w-4, which is thus *released*. Had that commit found the cluster in good health, it would
+have begun a further rollout, in which w-4 is old.
+"""
+
+from dataclasses import replace
+
+from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.machines.versions import revert_limit
+from guards.core.gate.replacements.cluster_baseline import has_current_survey, rollout_baseline
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll
+from guards.core.replacements import ReplacementRecords
+from guards.core.wording import join_truncated
+from guards.core.workloads import ClusterBaseline
+from guards.shared.messages.remedies import Remedy, safe_remedy
+
+REVERT_COMMIT_REMEDY = safe_remedy(
+    "if a commit has broken the workload, revert it, and commit a correction only once that is rolled out"
+)
+"""The revert must come first, because it replaces the broken successor.
+
+A corrected commit would make Cluster API remove another working machine before that successor.
+"""
+
+
+def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> ReplacementRecords:
+    """Return the records to store, with the baseline's lists of machines brought up to date."""
+    baseline = records.cluster_baseline
+    if baseline is None:
+        return records
+
+    started = [record for record in records.replacements if record.removal_started_at]
+    names = {machine.name for machine in poll.snapshot.machines}
+    old = names if baseline.old_names is None else names.intersection(baseline.old_names)
+    old -= {record.successor_name for record in started}
+    outdated = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons} - old
+    released = outdated.intersection(baseline.released_names)
+
+    if has_fault(poll, baseline):
+        released = outdated
+    elif has_current_survey(poll) and not started and (further := _of_further_rollout(poll, old, outdated - released)):
+        old |= further
+        # What an operator has accepted for the earlier commit is watched again once it works.
+        excused_names = tuple(dict.fromkeys((*baseline.excused_names, *baseline.accepted_names)))
+        baseline = replace(baseline, accepted_names=(), excused_names=excused_names, changed_pool_keys=())
+
+    changed_keys = {pool_key_of(pool) for pool in poll.snapshot.pools if _names_in(poll, pool) & released}
+    baseline = replace(
+        baseline,
+        old_names=tuple(sorted(old)),
+        released_names=tuple(sorted(released)),
+        changed_pool_keys=tuple(sorted(changed_keys.union(baseline.changed_pool_keys))),
+    )
+    return replace(records, cluster_baseline=baseline)
+
+
+def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:
+    """Return whether a workload is owed, or a successor fails its comparison."""
+    if baseline.owed_names or poll.run_state.broken_workloads:
+        return True
+    return not all(reading.is_passing for reading in poll.snapshot.workload_readings.comparisons.values())
+
+
+def _of_further_rollout(poll: Poll, old_names: set[str], outdated_names: set[str]) -> set[str]:
+    """Return those of the outdated machines that would get a spec which no old machine of their pool has."""
+    names: set[str] = set()
+    for pool in poll.snapshot.pools:
+        machines = poll.snapshot.machines_in_pool(pool)
+        if not any(machine.name in old_names and not machine.outdated_reasons for machine in machines):
+            names |= _names_in(poll, pool) & outdated_names
+    return names
+
+
+def _names_in(poll: Poll, pool: Pool) -> set[str]:
+    return {machine.name for machine in poll.snapshot.machines_in_pool(pool)}
+
+
+def is_from_this_rollout(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine was created or updated after the rollout had begun."""
+    return machine.name in poll.memoize(_find_new_names)
+
+
+def _find_new_names(poll: Poll) -> set[str]:
+    names = {record.successor_name for record in tracked_records(poll).replacements if record.removal_started_at}
+    baseline = rollout_baseline(poll)
+    if baseline and baseline.old_names is not None:
+        names |= {machine.name for machine in poll.snapshot.machines}.difference(baseline.old_names)
+    return names
+
+
+def is_released(poll: Poll, machine: Machine) -> bool:
+    """Return whether the machine is from this rollout, and was outdated while a fault lasted."""
+    return bool(machine.outdated_reasons) and machine.name in poll.memoize(_find_released_names)
+
+
+def _find_released_names(poll: Poll) -> set[str]:
+    baseline = rollout_baseline(poll)
+    return set(baseline.released_names) if baseline else set()
+
+
+def has_further_commit(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool's spec has changed again since the rollout gave it a machine. That may be a revert."""
+    baseline = rollout_baseline(poll)
+    if baseline and pool_key_of(pool) in baseline.changed_pool_keys:
+        return True
+    machines = poll.snapshot.machines_in_pool(pool)
+    return any(machine.outdated_reasons and is_from_this_rollout(poll, machine) for machine in machines)
+
+
+def revert_commit_remedy(poll: Poll) -> Remedy:
+    """Return the advice to take a bad commit back, with the versions that the control plane must keep.
+
+    No revert is advised for a pool with a further commit, because to revert that may bring back the bad spec.
+    """
+    changed = [pool for pool in poll.snapshot.pools if has_further_commit(poll, pool)]
+    if not changed:
+        return safe_remedy(REVERT_COMMIT_REMEDY.text + revert_limit(poll.snapshot))
+
+    text = f"if the present spec of {join_truncated(map(str, changed))} is at fault, commit one that has worked"
+    unchanged = []
+    for pool in poll.snapshot.pools:
+        if pool not in changed and any(
+            is_from_this_rollout(poll, each) for each in poll.snapshot.machines_in_pool(pool)
+        ):
+            unchanged.append(str(pool))
+    if unchanged:
+        text = f"if the change to {join_truncated(unchanged)} has broken the workload, revert it; {text}"
+    return safe_remedy(text + revert_limit(poll.snapshot))
