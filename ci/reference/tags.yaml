@@ -148,7 +148,7 @@ unused-permit:
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
   means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
-    The tag also marks a failed node test, a new taint, and a workload that has broken elsewhere during the rollout.
+    The tag also marks a failed node test, a new taint or exclusion from load balancers, and a workload that has broken elsewhere during the rollout.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
     [revert the commit](a-failed-rollout.md#if-you-revert-instead). If the loss is intended, run the
     printed `gate skip --workloads` command.

@@ -1,8 +1,8 @@
 """Compare the cluster with a baseline, and report what worked before a replacement and does not work now.
 
-The new Node itself can fail a node test that the old one passed, or have a taint that the old one lacked. A workload
-can regress in three ways: a DaemonSet or a static pod does not work on the new Node, a workload has fewer Ready pods
-than before, or the new Node lacks a label or resource that it needs.
+The new Node itself can fail a node test that the old one passed, have a taint that the old one lacked, or be newly
+excluded from load balancers. A workload can regress in three ways: a DaemonSet or a static pod does not work on the new
+Node, a workload has fewer Ready pods than before, or the new Node lacks a label or resource that it needs.
 
 A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
 StatefulSet as it is now. The *successor* is the new Node.
@@ -99,6 +99,8 @@ def _all_regressions(context: _Context) -> Iterator[Regression]:
         for taint in context.successor.repelling_taints:
             if taint not in context.baseline.taints:
                 yield messages.new_taint_regression(context.successor, taint)
+        if context.baseline.served_load_balancers and not context.successor.serves_load_balancers:
+            yield messages.load_balancer_regression(context.successor)
 
     for workload in context.baseline.workloads:
         if not context.waives(f"{workload.namespace}/{workload.name}"):

@@ -11,7 +11,7 @@ from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
-from guards.workloads.needs import NodeCapabilities, label_key
+from guards.workloads.needs import NO_LOAD_BALANCERS_LABEL, NodeCapabilities, label_key
 from guards.workloads.node_tests import NodeTestOutcome, describe_failure
 from guards.workloads.pods import Pod
 
@@ -76,6 +76,14 @@ def new_taint_regression(node: NodeCapabilities, taint: str) -> Regression:
     text = f"Node {node.name} has the taint {printable(taint, _MAX_QUOTE_CHARS)}, which the old Node did not have"
     remedy = _suggest_kubectl_describe("node", node.name)
     return Regression(f"taint/{taint.rpartition(':')[0]}", text, remedies=(remedy,))
+
+
+def load_balancer_regression(node: NodeCapabilities) -> Regression:
+    label = NO_LOAD_BALANCERS_LABEL
+    text = f"Node {node.name} has the label {label}, which the old Node did not have, so load balancers ignore it"
+    advice = "remove the label (Talos restores it while it is in machine.nodeLabels)"
+    remove = in_workload_cluster(safe_remedy(advice, _kubectl("", "label", "node", node.name, f"{label}-")))
+    return Regression(f"label/{label}", text, remedies=(_suggest_kubectl_describe("node", node.name), remove))
 
 
 def node_test_regression(node_name: str, test: NodeTest, outcome: NodeTestOutcome) -> Regression:

@@ -9,6 +9,8 @@ from guards.kube.ports import Object
 from guards.storage.affinity import AffinityTerm, Node, parse_affinity_term
 
 HOSTNAME_LABEL = "kubernetes.io/hostname"
+NO_LOAD_BALANCERS_LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
+"""kubeadm and Talos set it on each new control-plane Node, and owners of small clusters often remove it by hand."""
 _VOLATILE_KEY = re.compile(r"version|uuid|serial|instance-id|hash$|^extensions\.talos\.dev/", re.IGNORECASE)
 """The labels whose values identify a host or a release, and so change with a replacement."""
 _ZERO_QUANTITY = re.compile(r"0+(\.0*)?[A-Za-z]*")  # a Kubernetes quantity such as `0` or `0Gi`
@@ -34,6 +36,10 @@ class NodeCapabilities:
         """The taints that keep pods away, except Kubernetes' own, which follow the Node's conditions or a cordon."""
         repelling = [taint for taint in self.taints if taint.endswith((":NoSchedule", ":NoExecute"))]
         return tuple(sorted(taint for taint in repelling if not taint.startswith("node.kubernetes.io/")))
+
+    @property
+    def serves_load_balancers(self) -> bool:
+        return NO_LOAD_BALANCERS_LABEL not in self.labels
 
     def has_label(self, requirement: str) -> bool:
         """Return whether the Node meets a label requirement, written as `KEY` or `KEY=VALUE|VALUE`."""
