@@ -26,6 +26,8 @@ _MAX_WORKLOADS = 250
 """The most workloads in one baseline. It is stored in the Lease and the RolloutPermit, whose sizes are limited."""
 _MAX_REPLICAS_TO_LIST = 50
 """The largest workload whose pods are all listed. That many pods fit into one response."""
+_MAX_CLAIMS = 10
+"""The most claims that are stored for one owner. Any one of them shows that its pod is missing."""
 _MIN_READY_TIME = timedelta(seconds=10)
 """How long a pod must have been Ready to count as working. A newer pod may be about to crash."""
 
@@ -110,11 +112,13 @@ def _build_workload(view: WorkloadView, node: NodeCapabilities, pods: list[Pod])
     selector = _owner_selector(pod)
     owned_pods = pods_of_owner(view, workload.kind, workload.namespace, workload.name, selector)
     ready_count = sum(map(_is_reliably_ready, owned_pods))
+    claim_names = {name for each in pods if each.is_recreated_on_eviction for name in each.claim_names}
     return replace(
         workload,
         required_ready_count=ready_count,
         previously_broken_count=len(owned_pods) - ready_count,
         pod_selector=selector,
+        claim_names=tuple(sorted(claim_names)[:_MAX_CLAIMS]),
     )
 
 

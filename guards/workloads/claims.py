@@ -1,12 +1,12 @@
-"""Find the PersistentVolumeClaims that keep a pod from starting, because their volumes were on the old machine.
+"""Find the PersistentVolumeClaims that a replacement has left without a working pod.
 
 A local volume is pinned to one Node. After that Node has been replaced, the claim is still bound to the volume,
-and its pod stays Pending. Such a claim is "stranded".
+and its pod stays Pending. Such a claim is "stranded". One whose pod has not come back at all is "unused".
 """
 
 from dataclasses import dataclass
 
-from guards.core.workloads import WorkloadBaseline
+from guards.core.workloads import Workload, WorkloadBaseline
 from guards.storage.affinity import AffinityTerm
 from guards.storage.unguarded.decision import may_be_lost
 from guards.storage.unguarded.drivers import CephLocations, DataLocation, identify_backend
@@ -58,6 +58,18 @@ def find_stranded_claims(
             StrandedClaim(claim, baseline.node_name, may_be_deleted=may_be_deleted, may_be_intact=may_be_intact)
         )
     return stranded
+
+
+def find_unused_claims(view: WorkloadView, workload: Workload) -> list[str]:
+    """Return the workload's recorded claims that still exist, and that no working pod uses.
+
+    A pod of another owner counts, as after a rename. That of a Job, such as a backup, does not.
+    """
+    if not workload.claim_names:
+        return []
+    working = [pod for pod in view.pods_in(workload.namespace, "") if pod.is_healthy and pod.is_recreated_on_eviction]
+    used = {name for pod in working for name in pod.claim_names}
+    return [name for name in workload.claim_names if name not in used and view.has_claim(workload.namespace, name)]
 
 
 def _selects_only_the_old_node(term: AffinityTerm, baseline: WorkloadBaseline) -> bool:

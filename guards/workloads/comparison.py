@@ -32,7 +32,7 @@ from guards.core.workloads import (
 from guards.shared.workload_waivers import for_any_node, is_workload_waived, without_node
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
-from guards.workloads.claims import find_stranded_claims
+from guards.workloads.claims import find_stranded_claims, find_unused_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.node_tests import NodeHistory
@@ -268,12 +268,15 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
     yield from _check_node_requirements(context, workload, [pod.node_requirements for pod in pods])
     broken_pods = [pod for pod in pods if not pod.is_healthy]
     ready_count = len(pods) - len(broken_pods)
+    if ready_count >= workload.required_ready_count:
+        return
 
-    # The owner's desired replicas are unknown. If fewer pods are Ready but no more are broken, assume a scale-down.
-    if ready_count < workload.required_ready_count and len(broken_pods) > workload.previously_broken_count:
-        yield _report_broken_pod(
-            context, workload, messages.describe_ready_count(ready_count, workload.required_ready_count), broken_pods
-        )
+    # The owner's desired replicas are unknown. Assume a scale-down, unless a pod has broken or left its claim behind.
+    problem = messages.describe_ready_count(ready_count, workload.required_ready_count)
+    if len(broken_pods) > workload.previously_broken_count:
+        yield _report_broken_pod(context, workload, problem, broken_pods)
+    elif unused_claims := find_unused_claims(context.view, workload):
+        yield messages.unused_claim_regression(workload, problem, unused_claims[0])
 
 
 def _report_node_pod(context: _Context, owner: Workload | Controller, pod: Pod) -> Regression:

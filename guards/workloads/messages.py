@@ -62,6 +62,13 @@ def missing_replica_regression(controller: Controller, problem: str) -> Regressi
     return _controller_regression(controller, f"{controller} {problem}: {cause}")
 
 
+def unused_claim_regression(workload: Workload, problem: str, claim: str) -> Regression:
+    """Return the regression for an operator's pod that has not come back, although its data is still there."""
+    text = f"{workload} {problem}: its claim {workload.namespace}/{claim} remains, but no working pod uses it"
+    remedy = _suggest_kubectl_describe(workload.kind.lower(), workload.name, workload.namespace)
+    return Regression(f"{workload.namespace}/{workload.name}", text, remedies=(remedy,))
+
+
 def lost_label_regression(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
     text = f"Node {node.name} lacks the label {printable(label, _MAX_QUOTE_CHARS)}, which {workload} required"
     return Regression(f"label/{label_key(label)}", text, remedies=(_suggest_kubectl_describe("node", node.name),))

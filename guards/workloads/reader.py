@@ -16,7 +16,7 @@ from guards.core.workloads import STATIC_POD, RestartHistory, Workload
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import get_list, get_str, get_time, require_str
+from guards.kube.fields import get_list, get_str, get_time, is_deleting, require_str
 from guards.kube.ports import Clock, Object
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.storage.volumes import NODE, POD, VOLUME, Volume, read_volume
@@ -76,6 +76,9 @@ class WorkloadView(Protocol):
         """Return None if it does not exist, or is being deleted."""
 
     def controllers(self, kind: str, namespace: str) -> list[Controller]: ...
+
+    def has_claim(self, namespace: str, name: str) -> bool:
+        """Return False if the PersistentVolumeClaim does not exist, or is being deleted."""
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         """Return the volume that is bound to a claim, unless the claim is newer than this time."""
@@ -185,6 +188,10 @@ class WorkloadReader:
     def controllers(self, kind: str, namespace: str) -> list[Controller]:
         controllers = self.client.list(KINDS[kind], namespace, ANY_LABELS, partial(read_controller, kind=kind))
         return [controller for controller in controllers if not controller.is_deleting]
+
+    def has_claim(self, namespace: str, name: str) -> bool:
+        claim = self._get_by_name(CLAIM, namespace, name, read=dict)
+        return claim is not None and not is_deleting(claim)
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         """Return the claim's volume. None if the claim is missing, unbound, or newer than `created_before`."""

@@ -14,9 +14,11 @@ NOW = datetime(2026, 3, 2, 10, 0, 0, tzinfo=UTC)
 def test_baseline_survives_the_rollout_permit():
     containers = [{"name": "main", "resources": {"limits": {"example.org/gpu": "1"}}}]
     model = controller("Deployment", "model", 3, 2, nodeSelector={"gpu": "yes"}, containers=containers)
-    objects = [node("a", {"gpu": "yes"}, {"example.org/gpu": "2"}), DRIVER, model, pod(DRIVER, "a"), pod(model, "a")]
+    database = controller("Cluster", "db", volumes=[{"persistentVolumeClaim": {"claimName": "db-1"}}])
+    pods = [pod(owner, "a") for owner in (DRIVER, model, database)]
+    objects = [node("a", {"gpu": "yes"}, {"example.org/gpu": "2"}), DRIVER, model, *pods]
     baseline = read_node_baseline(WorkloadReader(Listing(objects), NOW.replace(microsecond=7)), "a")
-    assert [workload.name for workload in baseline.workloads] == ["driver", "model"]
+    assert [workload.name for workload in baseline.workloads] == ["driver", "db", "model"]
 
     record = Replacement(
         name="a",
