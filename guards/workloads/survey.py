@@ -59,7 +59,7 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
         if not controller.wanted_pods:
             idle_names.append(name)
             continue
-        regression = _find_regression(controller, tally or _PodTally(name), counts_crashes=reader.history is not None)
+        regression = _find_regression(reader, controller, tally or _PodTally(name))
         if regression is None:
             continue
 
@@ -106,14 +106,17 @@ def _with_its_node(reader: WorkloadReader, controller: Controller, workload: Bro
     )
 
 
-def _find_regression(controller: Controller, tally: _PodTally, *, counts_crashes: bool) -> Regression | None:
+def _find_regression(reader: WorkloadReader, controller: Controller, tally: _PodTally) -> Regression | None:
     pod = tally.worst_pod
+    counts_crashes = reader.history is not None
     if pod and pod.is_crashing and (counts_crashes or not tally.works):
         return messages.broken_pod_regression(controller, "keeps crashing", pod, claims=[])
     if tally.works:
         return None
     if pod:
-        return messages.broken_pod_regression(controller, "has no working pod", pod, claims=[])
+        return messages.broken_pod_regression(
+            controller, "has no working pod", reader.with_latest_event(pod), claims=[]
+        )
     return messages.missing_replica_regression(controller, "has no working pod")
 
 

@@ -9,6 +9,8 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
 from guards.workloads.node_tests import NodeTestReader
 from guards.workloads.reader import WorkloadReader
+from guards.workloads.survey import survey_cluster
+from guards.workloads.templates import TemplateWatch
 from tests.support.applications import AFTER, NEW, OLD, app, baseline, down, pending, stamp, up
 from tests.support.workloads import Listing, node
 
@@ -56,6 +58,12 @@ def test_comparison_names_the_failed_mount(kind):
     client = WithEvents(app(kind, STUCK), [event("FailedMount", 5, MOUNT)])
     assert f"FailedMount: {MOUNT}" in reported(app(kind, up(OLD)), client)
     assert client.event_lists == [("events", "shop", "involvedObject.name=web-0", "")]
+
+
+def test_survey_names_the_failed_mount():
+    client = WithEvents(app("Deployment", STUCK), [event("FailedMount", 5, MOUNT)])
+    (workload,) = survey_cluster(WorkloadReader(client, AFTER), TemplateWatch()).broken
+    assert f"FailedMount: {MOUNT}" in workload.regression.text
 
 
 def test_node_test_names_why_its_pod_has_not_started():
