@@ -40,6 +40,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
         earlier_stop=Stop(),
         leaves_workers=False,
         is_automatic=False,
+        submitted_at=None,
         queued_runs=(),
     )
     if poll.run_state.workflow.is_stopping:

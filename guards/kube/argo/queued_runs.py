@@ -7,7 +7,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo.backstop import read_origin
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.stops import read_termination_time
-from guards.kube.fields import get_list, get_str
+from guards.kube.fields import get_list, get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import KEY_PREFIX
@@ -42,4 +42,8 @@ def _parse_queued_run(workflow: Object) -> QueuedRun | None:
     if get_str(workflow, "spec", "shutdown") or stops_after_machine(workflow):
         return None
     names = "" if arguments.get("repair") == "true" else arguments.get("repairMachines", "")
-    return QueuedRun(get_str(workflow, "metadata", "name"), tuple(name.strip() for name in names.split(",") if name))
+    return QueuedRun(
+        name=get_str(workflow, "metadata", "name"),
+        retried_names=tuple(name.strip() for name in names.split(",") if name),
+        submitted_at=get_time(workflow, "metadata", "creationTimestamp"),
+    )

@@ -204,6 +204,19 @@ def test_automatic_run_replaces_no_healthy_machine_and_makes_way_for_the_printed
         assert site.runs[-1].exit == 0
 
 
+def test_run_that_a_person_submitted_before_the_commit_replaces_nothing_again():
+    with unattended(controlPlaneTimeout="20m") as (site, app):
+        site.on_removal("cp-2", site.submit)
+        break_after_the_control_plane(site, app)
+        site.push("cp")
+        site.live(40 * MINUTE)
+        assert site.removed == CONTROL_PLANE
+
+        site.submit()
+        site.live(10 * MINUTE, until=lambda: "cp-4" in site.removed)
+        assert "cp-4" in site.removed
+
+
 def test_automatic_run_continues_by_itself_once_the_fault_is_over():
     with unattended() as (site, app):
         break_after_the_control_plane(site, app)

@@ -11,6 +11,7 @@ MachineSets and keeps no earlier spec of a control plane. The person who starts 
 """
 
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from guards.core.gate import commands
 from guards.core.gate.machines.prediction import predict_removals
@@ -24,7 +25,12 @@ from guards.core.gate.replacements.baselines import (
 )
 from guards.core.gate.replacements.cluster_baseline import renewed_baseline, rollout_baseline
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.gate.replacements.rollout_machines import has_fault, is_from_this_rollout, is_released
+from guards.core.gate.replacements.rollout_machines import (
+    has_fault,
+    has_its_first_spec,
+    is_from_this_rollout,
+    is_released,
+)
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -32,6 +38,8 @@ from guards.core.verdict import Wait
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, new_run_remedy
+
+_TIME_TO_SEE_A_COMMIT = timedelta(minutes=1)  # a person can commit and submit between two polls of the active run
 
 # What goes whoever has started the run
 
@@ -73,13 +81,17 @@ def _is_upgrade(pool: Pool, machine: Machine) -> bool:
 
 
 def _has_a_person_asked(poll: Poll, pool: Pool) -> bool:
-    """Return whether a person has started this run, and the pool had its present spec then."""
-    pin = poll.run_state.pinned_pools.get(pool.uid)
-    if poll.run_state.workflow.is_automatic or pin is None:
-        return False
-    if pool.scope is Scope.WORKERS:
-        return pin.template_fingerprint == pool.template_fingerprint
-    return pin.generation == pool.generation
+    """Return whether a person has submitted this run, and the pool had its present spec then."""
+    workflow = poll.run_state.workflow
+    return not workflow.is_automatic and has_its_first_spec(poll, pool) and follows_commit(poll, workflow.submitted_at)
+
+
+def follows_commit(poll: Poll, submitted_at: datetime | None) -> bool:
+    """Return False for a run that was already queued when a commit outdated this rollout's machines."""
+    baseline = rollout_baseline(poll)
+    if baseline is None or baseline.released_at is None or submitted_at is None:
+        return True
+    return submitted_at + _TIME_TO_SEE_A_COMMIT >= baseline.released_at
 
 
 def machines_to_go_again(poll: Poll) -> list[Machine]:

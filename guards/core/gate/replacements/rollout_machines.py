@@ -19,6 +19,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import ReplacementRecords
 from guards.core.wording import join_truncated
 from guards.core.workloads import ClusterBaseline
+from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy
 
 REVERT_COMMIT_REMEDY = safe_remedy(
@@ -51,6 +52,11 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
         excused_names = tuple(dict.fromkeys((*baseline.excused_names, *baseline.accepted_names)))
         baseline = replace(baseline, accepted_names=(), excused_names=excused_names, changed_pool_keys=())
 
+    # A run that began with the commit in place does not know when it came.
+    gained = released.difference(baseline.released_names)
+    if any(_names_in(poll, pool) & gained and not has_its_first_spec(poll, pool) for pool in poll.snapshot.pools):
+        baseline = replace(baseline, released_at=poll.now.replace(microsecond=0))
+
     changed_keys = {pool_key_of(pool) for pool in poll.snapshot.pools if _names_in(poll, pool) & released}
     baseline = replace(
         baseline,
@@ -59,6 +65,16 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
         changed_pool_keys=tuple(sorted(changed_keys.union(baseline.changed_pool_keys))),
     )
     return replace(records, cluster_baseline=baseline)
+
+
+def has_its_first_spec(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool has the spec that it had when the run began."""
+    pin = poll.run_state.pinned_pools.get(pool.uid)
+    if pin is None:
+        return False
+    if pool.scope is Scope.WORKERS:
+        return pin.template_fingerprint == pool.template_fingerprint
+    return pin.generation == pool.generation
 
 
 def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage
 from guards.core.gate import commands
-from guards.core.gate.conditions.faults import pools_awaiting_a_person
+from guards.core.gate.conditions.faults import follows_commit, pools_awaiting_a_person
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.hooks import are_after_hooks_due, find_successor
@@ -81,7 +81,7 @@ def queued_retry_finding(poll: Poll) -> Finding | None:
 
 def queued_cure_finding(poll: Poll) -> Finding | None:
     """Return the finding that ends the run because a fault holds machines that a queued run may replace, or None."""
-    queued_runs = poll.run_state.workflow.queued_runs
+    queued_runs = [run for run in poll.run_state.workflow.queued_runs if follows_commit(poll, run.submitted_at)]
     if not queued_runs or not pools_awaiting_a_person(poll) or usable_permits(poll) or has_running_hooks(poll):
         return None
     if not all(only_waits(poll, record) for record in replacements_to_finish(poll)):
