@@ -87,6 +87,7 @@ namespaces:
 node-test:
   means: The DaemonSet of the [node test](install.md#the-node-test) exists, is current, and no
     test fails on the 20 newest Ready Nodes. A test that fails on a Node does not protect that Node's replacement.
+    One that passes on no Node holds the rollout.
   do: Run `capi-rollout connect`. For a failed test, read the log of that Node's pod.
 notify:
   means: Each cluster has a [receiver or Prometheus alerts](alerts.md). The Secrets of `notify` and `backstopPing` contain a URL.

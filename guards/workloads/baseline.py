@@ -68,6 +68,7 @@ def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool 
         taints=node.repelling_taints,
         served_load_balancers=node.serves_load_balancers,
         passed_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.works),
+        flapping_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.flaps),
     )
 
 

@@ -80,7 +80,7 @@ class WorkloadMonitor:
     _histories: dict[BaselineComparison, dict[str, NodeHistory]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._surveyor = Surveyor(self.survey_session_factory or self.session_factory, self.clock)
+        self._surveyor = Surveyor(self.survey_session_factory or self.session_factory, self.parameters, self.clock)
 
     def ask(self, queries: WorkloadQueries) -> None:
         """Replace the queries that the background thread answers."""

@@ -90,8 +90,7 @@ def describe_failure(test: NodeTest, node_name: str) -> str:
 def require_node_test(view: WorkloadView, waivers: Collection[str]) -> None:
     """Raise `MissingNodeTest` unless the DaemonSet exists, or is waived."""
     is_waived = is_workload_waived(waivers, f"{NAMESPACE}/{DAEMON_SET}")
-    daemon_set = view.controller("DaemonSet", NAMESPACE, DAEMON_SET)
-    if not is_waived and not (daemon_set and daemon_set.ready_pods):
+    if not is_waived and view.controller("DaemonSet", NAMESPACE, DAEMON_SET) is None:
         raise MissingNodeTest(f"DaemonSet {NAMESPACE}/{DAEMON_SET} does not exist")
 
 

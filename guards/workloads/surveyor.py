@@ -1,6 +1,6 @@
 """Survey the cluster when the gate asks for it, and watch the pod templates in between.
 
-A survey lists all pods, so it is repeated only while something is owed, or once it is too old for a permit.
+A survey lists all pods, so it is repeated only while it holds the rollout, or once it is too old for a permit.
 """
 
 from dataclasses import dataclass, field, replace
@@ -17,6 +17,8 @@ from guards.core.workloads import (
     WorkloadQueries,
 )
 from guards.kube.ports import Clock
+from guards.parameters import Parameters
+from guards.workloads.node_verdicts import survey_nodes
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.survey import list_controllers, survey_cluster
 from guards.workloads.templates import TemplateWatch
@@ -32,6 +34,7 @@ class Surveyor:
     """The step's thread calls `ask` and reads `reading`, and one other thread calls `refresh`."""
 
     session_factory: SessionFactory
+    parameters: Parameters
     clock: Clock
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _asked_since: datetime | None = None
@@ -70,7 +73,7 @@ class Surveyor:
         if reading is None:
             return True
         age = self.clock.now() - reading.read_at
-        if reading.error or reading.survey is None or (baseline and baseline.owed_names):
+        if reading.error or reading.survey is None or _holds_the_rollout(reading.survey, baseline):
             return age >= max(_REPEAT_PAUSE, self._read_duration)  # a large cluster gets a rest
         return reading.survey.is_first != (baseline is None) or age > MAX_SURVEY_AGE
 
@@ -82,7 +85,10 @@ class Surveyor:
         history = RestartHistory(baseline.usual_run_seconds, restart_counts) if baseline else None
 
         def survey(reader: WorkloadReader) -> Survey:
-            return survey_cluster(replace(reader, history=history), self._templates)
+            workloads = survey_cluster(replace(reader, history=history), self._templates)
+            if not self.parameters.tests_nodes:
+                return workloads
+            return survey_nodes(reader, self.parameters.waive).added_to(workloads)
 
         result = read_cluster(self.session_factory, self.clock, survey)
         reading = SurveyReading(read_at=self.clock.now(), asked_since=asked_since)
@@ -109,3 +115,7 @@ class Surveyor:
 
     def _observe_templates(self, reader: WorkloadReader) -> None:
         self._templates.observe(list_controllers(reader), reader.now)
+
+
+def _holds_the_rollout(survey: Survey, baseline: ClusterBaseline | None) -> bool:
+    return bool(baseline.owed_names or baseline.untested_names) if baseline else bool(survey.untested)

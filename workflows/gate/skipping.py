@@ -4,9 +4,11 @@ A replacement that cannot close, for example because a hook fails every time, ho
 the operator edit its record in the RolloutPermit. A record can gain another removal while the operator reads the
 advice, so `--since` ties the command to the removal that they have seen.
 
-`--workloads` also accepts the workloads that the rollout owes elsewhere in the cluster. It then needs no replacement.
+`--workloads` also accepts the workloads that the rollout owes elsewhere in the cluster, and the node tests that fail.
+It then needs no replacement.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
@@ -14,14 +16,17 @@ from guards.core.explain.skipping import close_record_remedy, skip_hooks_remedy
 from guards.core.gate.conditions.whole_cluster import skip_cluster_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.baselines import skip_workloads_remedy
+from guards.core.model import Machine
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.wording import join_truncated
+from guards.core.workloads import node_test_name
 from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import serialize_replacement_records, with_status
 from guards.kube.ports import Object
 from guards.shared.messages.remedies import Risk
+from guards.shared.node_test import NodeTest
 
 
 class SkipNotApplicable(Exception):
@@ -52,7 +57,8 @@ def plan_skip(poll: Poll, request: SkipRequest) -> Skip:
     if not request.replacement_name:
         return _plan_skip_of_all_workloads(poll, gate)
     record = find_record_to_skip(gate, request)
-    return Skip(skip_prompt(poll, record, request), apply_skip(gate, request), skip_success_message(record, request))
+    body = apply_skip(gate, request, poll.snapshot.machines)
+    return Skip(skip_prompt(poll, record, request), body, skip_success_message(record, request))
 
 
 def _plan_skip_of_all_workloads(poll: Poll, gate: Gate) -> Skip:
@@ -67,11 +73,13 @@ def _plan_skip_of_all_workloads(poll: Poll, gate: Gate) -> Skip:
     for record in records:
         prompt += f"\nThat ends the wait for the workloads after {record}, since {record.started_at_rfc3339}."
     prompt += f"{_describe_owed(gate)}\nThe next machine may then go."
-    return Skip(prompt, _without_workload_waits(gate, records), "Accepted the workloads that are broken now")
+    body = _without_workload_waits(gate, records, poll.snapshot.machines)
+    return Skip(prompt, body, "Accepted the workloads that are broken now")
 
 
 def _owed_names(gate: Gate) -> tuple[str, ...]:
-    return gate.records.cluster_baseline.owed_names if gate.records.cluster_baseline else ()
+    baseline = gate.records.cluster_baseline
+    return (*baseline.owed_names, *baseline.untested_names) if baseline else ()
 
 
 def _describe_owed(gate: Gate) -> str:
@@ -80,22 +88,27 @@ def _describe_owed(gate: Gate) -> str:
     return f"\nFor the rest of this rollout, these may stay broken: {join_truncated(_owed_names(gate))}."
 
 
-def _without_workload_waits(gate: Gate, records: list[Replacement]) -> Object:
+def _without_workload_waits(gate: Gate, records: list[Replacement], machines: Collection[Machine]) -> Object:
     """Return the RolloutPermit without the baselines of these records, and with nothing owed."""
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
     compared_names: list[str] = []
     for record in records:
         entries[record.name] = _without_key(entries[record.name], "baseline")
         compared_names += map(str, record.workload_baseline.workloads if record.workload_baseline else ())
+        for machine in machines:
+            if machine.name == record.successor_name and machine.node_name:
+                compared_names += [node_test_name(test, machine.node_name) for test in NodeTest]
     changes: Object = {"replacements": entries} if entries else {}
 
     if baseline := gate.records.cluster_baseline:
         # No survey may have seen yet what a comparison has found. The next one keeps only what is still broken.
         accepted = replace(
             baseline,
-            accepted_names=(*baseline.accepted_names, *baseline.owed_names),
+            has_begun=True,  # or the next survey would replace it
+            accepted_names=(*baseline.accepted_names, *_owed_names(gate)),
             excused_names=tuple(dict.fromkeys((*baseline.excused_names, *compared_names))),
             owed_names=(),
+            untested_names=(),
         )
         changes["workloads"] = serialize_replacement_records(ReplacementRecords(cluster_baseline=accepted))["workloads"]
     return with_status(gate, changes)
@@ -142,11 +155,11 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
     return f"{subject}: {remedy.text}.\n{effect}{data_warning}"
 
 
-def apply_skip(gate: Gate, request: SkipRequest) -> Object:
+def apply_skip(gate: Gate, request: SkipRequest, machines: Collection[Machine] = ()) -> Object:
     """Return the RolloutPermit as `gate skip` writes it. Raises SkipNotApplicable."""
     record = find_record_to_skip(gate, request)
     if request.only_workloads:
-        return _without_workload_waits(gate, [record])
+        return _without_workload_waits(gate, [record], machines)
 
     name = record.name
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))

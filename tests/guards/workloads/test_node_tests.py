@@ -4,14 +4,15 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.workloads import BaselineComparison, WorkloadBaseline
+from guards.core.workloads import BaselineComparison, WorkloadBaseline, node_test_name
 from guards.kube.api.transport import ConnectionFailed
 from guards.kube.errors import Forbidden, Invalid, Unauthenticated, Unreachable
-from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET
+from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET, NodeTest
 from guards.shared.preconditions import validate_waiver
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
 from guards.workloads.node_tests import NodeTestReader
+from guards.workloads.node_verdicts import survey_nodes
 from guards.workloads.reader import WorkloadReader
 from tests.support.applications import AFTER, NEW, app, stamp, up
 from tests.support.workloads import Listing, node
@@ -215,3 +216,47 @@ def test_waiver_accepts_only_what_it_names(answer, waived, held):
 def test_waiver_of_a_misspelled_test_is_rejected():
     with pytest.raises(ValueError, match="one of peers, api"):
         validate_waiver(f"workload/{NAMESPACE}/peer")
+
+
+def survey(client, *waived):
+    return survey_nodes(WorkloadReader(client, AFTER), [f"workload/{NAMESPACE}/{name}" for name in waived])
+
+
+def untested(client, *waived):
+    return {each.name.split()[2]: each.regression.waiver_name for each in survey(client, *waived).untested}
+
+
+def test_only_node_of_a_cluster_owes_no_test_that_has_nothing_to_try():
+    found = survey(cluster(ALL_PASS.replace("peers pass", "peers skip"), offset=900, other_offsets=()))
+    assert (found.broken, found.untested) == ((), ())
+
+
+@pytest.mark.parametrize(("system", "ready"), [("windows", "True"), ("linux", "Unknown")])
+def test_node_that_cannot_run_the_test_is_not_surveyed(system, ready):
+    client = cluster(ALL_PASS, other_offsets=())
+    other, lease = node_with_lease("other", ready=ready)
+    other["metadata"]["labels"]["kubernetes.io/os"] = system
+    client.objects += [other, lease]
+    found = survey(client)
+    assert (found.broken, found.untested) == ((), ())
+    assert set(found.idle_names) == {node_test_name(test, "other") for test in NodeTest}
+
+
+def test_ready_node_without_a_pod_is_broken_but_leaves_no_test_untested():
+    found = survey(cluster(ALL_PASS))
+    assert {each.regression.node_name for each in found.broken} == {"other-0"}
+    assert not found.untested
+
+
+@pytest.mark.parametrize(
+    ("log", "waived", "held"),
+    [
+        (ALL_PASS.replace("dns pass", "dns fail"), [], "dns"),
+        (ALL_PASS.replace("dns pass", "dns fail"), ["api", DAEMON_SET], "dns"),
+        (ALL_PASS.replace("dns pass", "dns fail"), ["dns"], None),
+        (ALL_PASS.replace("dns pass", ""), ["kubelet"], DAEMON_SET),
+        (ALL_PASS.replace("dns pass", ""), [DAEMON_SET], None),
+    ],
+)
+def test_test_that_passes_nowhere_is_untested_unless_its_own_waiver_is_given(log, waived, held):
+    assert untested(cluster(log, other_offsets=()), *waived) == ({"dns": f"{NAMESPACE}/{held}"} if held else {})

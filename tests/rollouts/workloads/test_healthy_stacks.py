@@ -83,8 +83,8 @@ def stateful_sets_wait_for_their_host(lab):
         lab.apps.add("StatefulSet", f"disk{name[-1]}", selector={SERVER: lab.machine(name).address})
 
 
-def firewall_fails_a_test_on_all_nodes(lab):
-    lab.apps.fail_test("resolver", everywhere)
+def firewall_fails_a_test_on_all_workers(lab):
+    lab.apps.fail_test("resolver", lambda host: not host.is_control_plane)
 
 
 BLEMISHES = {
@@ -98,7 +98,7 @@ BLEMISHES = {
     "rook": rook_leaves_deployments_behind,
     "single-replicas": single_replicas_start_slowly,
     "local-disks": stateful_sets_wait_for_their_host,
-    "firewall": firewall_fails_a_test_on_all_nodes,
+    "firewall": firewall_fails_a_test_on_all_workers,
 }
 ALONE = dict(BLEMISHES)
 ALONE["elections-twice"] = partial(operators_lose_their_election, also_at_joins=True)

@@ -8,7 +8,7 @@ from guards.shared.node_test import NAMESPACE, NodeTest
 from guards.simulator import faults
 from tests.rollouts.workloads.stacks import MINUTE, Stack
 from tests.support.simulator import permit_edits
-from tests.support.workload_cluster import POOL, everywhere, is_upgraded, nowhere, on_upgraded_nodes
+from tests.support.workload_cluster import POOL, is_upgraded, nowhere, on_upgraded_nodes
 
 pytestmark = pytest.mark.thorough
 
@@ -51,10 +51,14 @@ def test_failed_test_holds_until_its_printed_waiver_is_used(test):
     lab.rerun(waive=",".join(waivers)).succeeded()
 
 
-@pytest.mark.parametrize("test", TESTS[:-1])
-def test_test_that_fails_on_the_old_nodes_holds_nothing_and_is_named(test):
+def is_worker(host):
+    return not host.is_control_plane
+
+
+@pytest.mark.parametrize("test", TESTS)
+def test_test_that_fails_on_the_old_nodes_of_one_pool_holds_nothing_and_is_named(test):
     lab = workers()
-    lab.apps.fail_test(test, everywhere)
+    lab.apps.fail_test(test, is_worker)
     run = lab.run()
     run.succeeded()
     assert re.search(rf"(?i)\b{test}\b", run.log)
@@ -64,7 +68,7 @@ def test_test_that_fails_on_the_old_nodes_holds_nothing_and_is_named(test):
 @pytest.mark.parametrize(("old", "new"), [("peers", "dns"), ("kubelet", "clock"), ("clock", "api")])
 def test_test_that_fails_on_the_old_nodes_switches_off_no_other(old, new):
     lab = workers()
-    lab.apps.fail_test(old, everywhere)
+    lab.apps.fail_test(old, is_worker)
     lab.apps.fail_test(new, is_upgraded)
     lab.run(A_WHILE)
     lab.assert_held(["w-1"], f"workload/{NAMESPACE}/{new}")
@@ -99,15 +103,9 @@ def test_node_that_is_down_fails_no_other():
     assert "cannot reach other Nodes" not in run.log
 
 
-def never_start(node_test):
-    node_test.stick()
-    node_test.delete_pods()
-
-
-@pytest.mark.parametrize("lose", [lambda node_test: node_test.delete(), never_start], ids=["absent", "no image"])
-def test_node_test_that_runs_nowhere_holds_the_first_machine_until_it_is_turned_off(lose):
+def test_node_test_that_is_absent_holds_the_first_machine_until_it_is_turned_off():
     lab = workers()
-    lose(lab.apps.node_test)
+    lab.apps.node_test.delete()
     lab.run(30 * MINUTE)
     lab.assert_held([], "capi-rollout connect", "nodeTest: false")
     assert len(lab.urgent) == 1

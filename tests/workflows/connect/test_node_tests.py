@@ -139,6 +139,14 @@ def test_doctor_names_each_failed_test_with_its_ready_nodes(connected):
     assert "no result for w-4:" in missing[1]
 
 
+def test_doctor_says_that_a_test_which_passes_nowhere_holds_until_it_is_waived(connected):
+    add_node(connected, "w-1", peers="skip", dns="fail")
+    _, (result, seen) = rows(connected, "node-test")
+    assert (result, seen.endswith("Ready Node: dns")) == ("unknown", True)
+    connected.configure(preconditions=ON | {"waive": [f"workload/{NAMESPACE}/dns"]})
+    assert len(rows(connected, "node-test")) == 1
+
+
 def test_doctor_reads_only_the_newest_nodes(connected, monkeypatch):
     monkeypatch.setattr("workflows.doctor.node_tests.MAX_NODES", 1)
     add_node(connected, "new", created="2026-02-01T00:00:00Z")

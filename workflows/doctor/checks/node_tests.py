@@ -1,14 +1,15 @@
 """Check the node test of `preconditions.nodeTest`.
 
-A successor owes only the tests that its old Node passed. A test that fails today therefore holds no rollout, and
-protects none.
+A test that fails on a Node today does not protect that Node's replacement, and one that passes nowhere holds the
+rollout. Both are only warnings, because the pods may just have been deployed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from guards.core.wording import join_truncated
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest, NodeTestResult
 from guards.workloads.node_tests import describe_failure
+from guards.workloads.node_verdicts import find_untested
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.node_tests import NodeTestSurvey
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
@@ -28,11 +29,12 @@ def check_node_tests(facts: DoctorFacts) -> Iterator[ResultRow]:
     for cluster in site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
         if name in facts.node_test_surveys:
-            for row in _check_cluster(name, facts.node_test_surveys[name], site.node_test_image_of(cluster)):
+            waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+            for row in _check_cluster(name, facts.node_test_surveys[name], site.node_test_image_of(cluster), waivers):
                 yield row.for_cluster(name)
 
 
-def _check_cluster(cluster: str, survey: NodeTestSurvey, image: str) -> Iterator[ResultRow]:
+def _check_cluster(cluster: str, survey: NodeTestSurvey, image: str, waivers: Collection[str]) -> Iterator[ResultRow]:
     """Yield the rows of one cluster. `image` is empty if it is not to have the test."""
     connect = f"capi-rollout connect --cluster {cluster}"
     if not image:
@@ -46,6 +48,16 @@ def _check_cluster(cluster: str, survey: NodeTestSurvey, image: str) -> Iterator
         if not is_current(survey.daemon_set, image):
             yield warning_row(f"{_NAME} is from another release, or has another image", connect)
         yield from _report_outcomes(survey)
+        yield from _report_untested(survey, waivers)
+
+
+def _report_untested(survey: NodeTestSurvey, waivers: Collection[str]) -> Iterator[ResultRow]:
+    if untested := find_untested(survey.outcomes_by_node, waivers):
+        names = ", ".join(dict.fromkeys(f"workload/{regression.waiver_name}" for regression in untested.values()))
+        yield warning_row(
+            f"no healthy machine goes until these tests pass on some Ready Node: {', '.join(untested)}",
+            f"fix the cause, or add to preconditions.waive: {names}",
+        )
 
 
 def _report_outcomes(survey: NodeTestSurvey) -> list[ResultRow]:

@@ -17,6 +17,7 @@ from typing import NamedTuple
 from guards.core.explain.skipping import find_stored_record, skip_or_close_remedies
 from guards.core.explain.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
+from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
 from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -35,7 +36,7 @@ from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated
-from guards.core.workloads import ClusterBaseline
+from guards.core.workloads import ClusterBaseline, is_node_test_name
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster, inspection_remedy, suggest_rerun
 from guards.shared.messages.text import split_clauses
@@ -72,10 +73,7 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
 
 def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
     cause = f"{describe_owed(baseline)}; no run is active"
-    kind, _, qualified_name = baseline.owed_names[0].partition(" ")
-    namespace, _, name = qualified_name.partition("/")
-    command = shlex.join(("kubectl", "-n", namespace, "describe", kind.lower(), name))
-    inspect = in_workload_cluster(inspection_remedy(f"check {kind.lower()} {name}", command))
+    inspect = _inspect_owed(baseline.owed_names[0])
     return Insight(
         level=Level.WARNING,
         rule="workload",
@@ -84,6 +82,15 @@ def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedie
         impact="Until they work again, no run succeeds, and no healthy machine goes that the rollout has not replaced.",
         remedies=(inspect, revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
+
+
+def _inspect_owed(owed_name: str) -> Remedy:
+    if is_node_test_name(owed_name):
+        return inspection_remedy("see which node tests fail now", DOCTOR_COMMAND)
+    kind, _, qualified_name = owed_name.partition(" ")
+    namespace, _, name = qualified_name.partition("/")
+    command = shlex.join(("kubectl", "-n", namespace, "describe", kind.lower(), name))
+    return in_workload_cluster(inspection_remedy(f"check {kind.lower()} {name}", command))
 
 
 def _held_plans(poll: Poll) -> list[PoolGatePlan]:

@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.node_tests import takes_only_failing_nodes
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.gate.machines.versions import parse_version_numbers
@@ -111,6 +112,8 @@ def machines_to_go_again(poll: Poll) -> list[Machine]:
 def is_held_by_owed_workloads(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether the removal must wait for the workloads that are owed, if there are any."""
     if is_repair_or_retry(poll, pool, removal) or takes_only_failing_successors(poll, pool, removal):
+        return False
+    if takes_only_failing_nodes(poll, pool, removal):
         return False
     return not goes_again(poll, pool, removal) or bool(further_owed_names(poll))
 
