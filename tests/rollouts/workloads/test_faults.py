@@ -257,6 +257,7 @@ def test_no_revert_is_advised_once_the_pool_has_a_further_commit():
     lab.revert("w")
     lab.advance(5)
     assert "revert it" not in lab.advice()
+    assert "a run, which replaces w-3, w-4" in " ".join(lab.advice().split())
     lab.run(6 * MINUTE)
     lab.assert_held(["w-1", "w-2", "w-3", "w-4"], "shop/app")
     assert "revert" not in lab.advice()

@@ -18,6 +18,7 @@ from guards.core.explain.skipping import find_stored_record, skip_or_close_remed
 from guards.core.explain.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR_COMMAND
+from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
 from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -35,7 +36,7 @@ from guards.core.replacements import Replacement
 from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated
+from guards.core.wording import join_machine_names, join_truncated
 from guards.core.workloads import ClusterBaseline, is_node_test_name
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster, inspection_remedy, suggest_rerun
@@ -126,6 +127,9 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
     text = "start a run"
     if unacknowledged_failures(situation):
         text = f"acknowledge the failure and {text}"
+    baseline = rollout_baseline(situation.poll)
+    if baseline and baseline.owed_names and (machines := machines_to_go_again(situation.poll)):
+        text += f", which replaces {join_machine_names(machines)} with the present spec although a workload is broken"
     for record in known_open_replacements(situation):
         successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not
