@@ -227,7 +227,7 @@ def test_the_revert_of_a_combined_commit_finishes(install, store, removals):
 
 
 @LEASES
-def test_the_revert_finishes_if_no_control_plane_machine_was_replaced(install, store):
+def test_a_revert_that_outdates_only_a_healthy_worker_finishes_by_the_printed_command(install, store):
     site = install(None, workers={"w": 2})
     configs = {pool: site.pool(pool).template.config for pool in ("w", "cp")}
     site.hold()
@@ -239,6 +239,10 @@ def test_the_revert_finishes_if_no_control_plane_machine_was_replaced(install, s
     store(site)
     for pool, config in configs.items():
         site.push_config(pool, config)
+    site.live()
+    assert not site.removed
+
+    follow(site, remedy_with(site, " submit "))
     site.live()
     assert (site.removed, site.converged) == (["w-3"], True)
 
