@@ -83,8 +83,9 @@ def test_revert_finishes_if_the_last_successor_fails_for_a_pod_on_an_earlier_one
 
 def test_correction_takes_no_machine_that_the_rollout_has_not_replaced():
     lab, _ = held_after("w-1", "w")
-    lab.change(lab.commit, "w", seconds=4 * MINUTE)
+    run = lab.change(lab.commit, "w", seconds=4 * MINUTE)
     lab.assert_held(["w-1"], "shop/app")
+    assert run.exit is None  # the second check would have ended it
 
 
 def test_machine_that_was_up_to_date_from_the_start_shows_no_revert():
@@ -212,9 +213,10 @@ def test_run_that_a_person_submitted_before_the_commit_replaces_nothing_again():
         site.live(40 * MINUTE)
         assert site.removed == CONTROL_PLANE
 
-        site.submit()
+        run = site.submit()
         site.live(10 * MINUTE, until=lambda: "cp-4" in site.removed)
         assert "cp-4" in site.removed
+        assert site.active is run
 
 
 def test_automatic_run_continues_by_itself_once_the_fault_is_over():
