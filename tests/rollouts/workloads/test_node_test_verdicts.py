@@ -11,7 +11,7 @@ from guards.simulator.timing import METAL
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, deep
 from tests.support.simulator import permit_edits
-from tests.support.workload_cluster import everywhere, is_upgraded, nowhere
+from tests.support.workload_cluster import CONTROL_PLANE, everywhere, is_upgraded, nowhere
 
 pytestmark = pytest.mark.thorough
 
@@ -194,6 +194,31 @@ def test_failing_node_may_itself_go():
 
 def test_failing_node_does_not_go_while_one_fails_that_no_replacement_cures():
     breaks_after_the_first_machine("w-2", "cp-2").assert_held(["w-1"])
+
+
+def test_failing_node_does_not_go_while_a_workload_is_owed():
+    lab = Stack("w")
+    app = lab.apps.add("Deployment", "app", selector={CONTROL_PLANE: ""}, tolerates_all=True)
+    lab.on_removal("w-1", app.crash)
+    lab.on_removal("w-1", lab.apps.fail_test, "dns", named("w-2"))
+    lab.run(10 * MINUTE)
+    lab.assert_held(["w-1"], "shop/app")
+    assert "[invariant]" not in lab.runs[-1].log
+
+
+def test_second_check_alone_lets_no_other_machine_go_for_a_failing_node(monkeypatch):
+    monkeypatch.setattr("guards.core.gate.conditions.faults.takes_only_failing_nodes", lambda *_: True)
+    lab = breaks_after_the_first_machine("cp-2")
+    assert lab.removed == ["w-1"]
+    assert "[invariant]" in lab.runs[-1].log
+
+
+def test_revert_after_a_failing_node_went_replaces_both_successors():
+    lab = Stack("w")
+    lab.on_removal("w-1", lab.apps.fail_test, "dns", named("w-2", "w-5"))
+    lab.run(10 * MINUTE)
+    lab.change(lab.revert, "w").succeeded()
+    assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
 
 def test_failing_node_goes_first_by_the_printed_command():

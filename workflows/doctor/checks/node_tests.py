@@ -75,7 +75,7 @@ def _report_outcomes(survey: NodeTestSurvey) -> list[ResultRow]:
     rows = []
     for test, details in failures.items():
         cause = f"{describe_failure(test, join_truncated(details))} ({next(iter(details.values()))})"
-        rows.append(warning_row(f"test {test} fails: {cause}. A successor need not pass it", _LIST_PODS))
+        rows.append(warning_row(f"test {test} fails: {cause}", _LIST_PODS))
     if missing:
         cause = next(iter(missing.values()))
         rows.append(warning_row(f"the node test has no result for {join_truncated(missing)}: {cause}", _LIST_PODS))
