@@ -577,3 +577,20 @@ def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_
 
     world.take(next(each for each in world.explained() if "a-2" in each.machines))
     assert "a-2" in world.permitted
+
+
+@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
+def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_is_still_not_ready(flag):
+    world = Outage({"a": 3, "b": 2})
+    world.cluster.advance(3600)
+    known = {machine.name for machine in world.cluster.machines()}
+    world.cluster.plan("b-3", boot=10 * 3600)
+    world.recorder.deleted_by_hand.add("b-1")
+    faults.delete(world.cluster, "b-1")
+    while {machine.name for machine in world.cluster.machines()} <= known:
+        world.cluster.advance(5)
+    world.fail("a-2")
+    world.cluster.advance(1800)
+    world.git.commit("a")
+    world.run(flag)
+    assert "a-2" not in world.permitted
