@@ -10,6 +10,7 @@ from guards.core.gate.conditions.faults import blamed_names, control_plane_remov
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal
+from guards.core.gate.machines.versions import could_join_now
 from guards.core.gate.replacements.baselines import build_comparison, latest_reading
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.rollout_machines import is_from_this_rollout
@@ -65,6 +66,8 @@ def goes_before_held_control_plane(poll: Poll, pool: Pool, removal: Removal) -> 
     pending = control_plane_removals(poll)
     if not pending or not goes_again(poll, pool, removal):
         return False
+    if not could_join_now(poll.snapshot, pool):
+        return False  # Cluster API compares the successor's version only with the control plane's spec
     if any(machine.name in blamed_names(poll) for machine in poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)):
         return False
     if broken_outdated_workers(poll, pool):

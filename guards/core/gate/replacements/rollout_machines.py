@@ -40,8 +40,9 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
     started = [record for record in records.replacements if record.removal_started_at]
     names = {machine.name for machine in poll.snapshot.machines}
     old = names if baseline.old_names is None else names.intersection(baseline.old_names)
-    old -= {record.successor_name for record in started}
-    outdated = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons} - old
+    like_old = _with_the_old_template(poll, old).difference(baseline.released_names)
+    old = (old | like_old) - {record.successor_name for record in started}
+    outdated = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons} - old - like_old
     released = outdated.intersection(baseline.released_names)
 
     if has_fault(poll, baseline):
@@ -55,7 +56,7 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
     # A run that began with the commit in place does not know when it came.
     gained = released.difference(baseline.released_names)
     if any(_names_in(poll, pool) & gained and not has_its_first_spec(poll, pool) for pool in poll.snapshot.pools):
-        baseline = replace(baseline, released_at=poll.now.replace(microsecond=0))
+        baseline = replace(baseline, released_at=poll.snapshot.server_time.replace(microsecond=0))
 
     changed_keys = {pool_key_of(pool) for pool in poll.snapshot.pools if _names_in(poll, pool) & released}
     baseline = replace(
@@ -91,6 +92,21 @@ def _of_further_rollout(poll: Poll, old_names: set[str], outdated_names: set[str
         machines = poll.snapshot.machines_in_pool(pool)
         if not any(machine.name in old_names and not machine.outdated_reasons for machine in machines):
             names |= _names_in(poll, pool) & outdated_names
+    return names
+
+
+def _with_the_old_template(poll: Poll, old_names: set[str]) -> set[str]:
+    """Return the outdated workers in each pool's oldest MachineSet, if that has an old machine.
+
+    Such a set replaces a deleted machine from its own template, so that no commit has outdated the new one.
+    """
+    names: set[str] = set()
+    for pool in poll.snapshot.pools:
+        for oldest in pool.machine_sets[:1]:
+            machines = poll.snapshot.machines_in_pool(pool)
+            members = {each.name for each in machines if each.machine_set_uid == oldest.uid and each.outdated_reasons}
+            if members & old_names:
+                names |= members
     return names
 
 

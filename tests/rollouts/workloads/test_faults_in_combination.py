@@ -1,0 +1,82 @@
+"""A fault holds the same machines if something else happens meanwhile, and its ways out still work."""
+
+import pytest
+
+from guards.shared.naming import SKIP_CHECKS
+from guards.simulator import faults
+from tests.rollouts.workloads.stacks import MINUTE, Stack
+from tests.rollouts.workloads.test_faults import (
+    CONTROL_PLANE,
+    add_app,
+    baseline,
+    break_after_the_control_plane,
+    held_after,
+    unattended,
+)
+from tests.support.workload_cluster import everywhere
+
+pytestmark = pytest.mark.thorough
+
+
+@pytest.mark.parametrize("skipped_check", ["", "ControlPlaneIsStable"])
+def test_no_worker_goes_again_if_its_successor_would_be_newer_than_the_held_control_plane(skipped_check):
+    lab, _ = held_after("w-2", "w")
+    lab.stop_run()
+    lab.revert("w")
+    lab.pool("w").annotations[SKIP_CHECKS] = skipped_check
+    for pool in ("cp", "w"):
+        lab.change_pool_spec(pool, version="v1.36.0")
+    lab.advance(5)
+    lab.run(3 * MINUTE)
+    lab.assert_held(["w-1", "w-2"], "shop/app")
+
+
+def test_machine_that_an_outdated_machine_set_creates_during_a_fault_is_old():
+    lab, _ = held_after("w-1", "w", workers=3)
+    lab.stop_run()
+    lab.change_pool_spec("w", deletion_order="Newest")
+    faults.delete(lab, "w-3")
+    lab.advance(10 * MINUTE)
+    lab.rerun(4 * MINUTE)
+    lab.rerun(2 * MINUTE)
+    assert "w-5" not in lab.removed
+    assert "revert it" in lab.advice()
+
+
+def test_turning_the_comparison_off_ends_the_hold_although_a_node_test_works_nowhere():
+    lab = Stack("w", workers={"w": 2, "x": 1})
+    lab.on_removal("w-1", add_app(lab).crash)
+    lab.apps.fail_test("dns", everywhere)
+    lab.run(4 * MINUTE, waive="workload/capi-rollout-node-test/dns")
+    lab.rerun(2 * MINUTE)
+    assert baseline(lab).keys() >= {"owed", "untested"}
+    lab.rerun(preconditions="").succeeded()
+
+
+def test_run_that_was_queued_before_a_second_workload_broke_replaces_nothing_again():
+    with unattended() as (site, app):
+        other = add_app(site, "other")
+        break_after_the_control_plane(site, app)
+        site.push("cp")
+        site.live(MINUTE)
+        site.submit()
+        site.submit()
+        site.on_removal("cp-4", other.crash)
+        site.live(15 * MINUTE)
+        assert site.removed == [*CONTROL_PLANE, "cp-4"]
+
+        site.submit()
+        site.live(10 * MINUTE, until=lambda: "cp-5" in site.removed)
+        assert "cp-5" in site.removed
+
+
+def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
+    with unattended() as (site, app):
+        break_after_the_control_plane(site, app)
+        site.push("cp")
+        site.live(MINUTE)
+        site.kill_pod()
+        site.live(1)
+        site.remove(site.find("Lease", "capi-rollout-homelab"))
+        site.live(10 * MINUTE)
+        assert site.removed == CONTROL_PLANE
