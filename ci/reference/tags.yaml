@@ -12,7 +12,9 @@ back-off:
 baseline:
   means: The run reads [what works on the next machine](workloads.md), on a recent successor or in the whole cluster, or cannot read it. The tag also
     marks a machine that is not compared, because it was down or went without a permit, and the node tests that an old Node did not pass.
-  do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`.
+    A test that passes on no Node holds the rollout.
+  do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`. If a
+    [node test](workloads.md#the-node-test) passes on no Node, fix the printed cause, or waive that test.
 budget:
   means: No further machine may go down. An unavailable machine, a permit or an earlier pool uses the budget.
   do: Wait. If a machine stays unavailable, `capi-rollout explain` shows why.
@@ -150,7 +152,7 @@ workload:
   means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
     The tag also marks a failed node test, a new taint or exclusion from load balancers, and a workload that has broken elsewhere during the rollout.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
-    [revert the commit](a-failed-rollout.md#if-you-revert-instead). If the loss is intended, run the
+    [revert the commit](workloads.md#when-it-holds) and submit a run. If the loss is intended, run the
     printed `gate skip --workloads` command.
 
 # Preconditions

@@ -85,7 +85,7 @@ def _owed_names(gate: Gate) -> tuple[str, ...]:
 def _describe_owed(gate: Gate) -> str:
     if not _owed_names(gate):
         return ""
-    return f"\nFor the rest of this rollout, these may stay broken: {join_truncated(_owed_names(gate))}."
+    return f"\nFor the rest of this rollout, these may stay broken: {join_truncated(_owed_names(gate), most=20)}."
 
 
 def _without_workload_waits(gate: Gate, records: list[Replacement], machines: Collection[Machine]) -> Object:

@@ -72,6 +72,8 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
 def _describe_wait(wait: Wait) -> str:
     if wait.rule == "workload" and not is_routine_wait(wait):
         return as_headline(wait.text)
+    if wait.rule == "baseline" and not is_routine_wait(wait):
+        return as_headline(wait.reason)
     return f"The rollout is waiting for {look_up_rule(wait.rule).waiting_for_phrase or 'its preconditions'}"
 
 

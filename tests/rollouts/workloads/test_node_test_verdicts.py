@@ -9,7 +9,8 @@ from guards.shared.node_test import NAMESPACE, POD_TESTS
 from guards.simulator import faults
 from guards.simulator.timing import METAL
 from tests.rollouts.replicated.terminal import Terminal
-from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, deep
+from tests.rollouts.unattended.recipes import cli
+from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, Unattended, deep
 from tests.support.simulator import permit_edits
 from tests.support.workload_cluster import CONTROL_PLANE, everywhere, is_upgraded, nowhere
 
@@ -80,6 +81,22 @@ def test_test_that_works_nowhere_holds_the_first_machine_until_the_printed_waive
     assert printed_waivers(lab) == waiver(*waived)
     assert "revert" not in lab.advice()
     lab.rerun(waive=waiver(*waived)).succeeded()
+
+
+@pytest.mark.parametrize("stuck_after", ["2m", "30m"])
+def test_explain_leads_with_every_test_that_works_nowhere(stuck_after):
+    site = Unattended(workers={"w": 2}, stuckAfter=stuck_after)
+    lack_certificates(site)
+    site.push("w")
+    site.submit()
+    site.live(A_WHILE)
+    advice, prompt = cli(site, "explain"), cli(site, "gate skip --workloads --yes")
+    site.end_processes()
+
+    assert advice.startswith("These node tests pass on no Ready Node: peers, api, dns, resolver, kubelet.")
+    assert "the API server cannot read logs" in advice
+    assert re.search(r"nodeTest: false, export and sync Then stop the run: .* capi-rollout submit", advice)
+    assert all(f"node test {test} on every Node" in prompt for test in (*POD_TESTS, "kubelet"))
 
 
 def test_waiver_of_the_kubelet_lets_no_machine_go_untested():

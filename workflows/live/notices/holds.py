@@ -155,8 +155,13 @@ def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
     if wait.rule == "window":
         headline = "A hook uses up the maintenance windows"
     impact = "A run waits without a timeout."
-    held_since = poll.run_state.held_since
-    return notice_from_finding(Level.WARNING, finding, since=held_since, impact=impact, headline=headline)
+    notice = notice_from_finding(
+        Level.WARNING, finding, since=poll.run_state.held_since, impact=impact, headline=headline
+    )
+    if wait.rule == "baseline" and wait.detail:  # a failed read or a node test, whose cause needs a line of its own
+        held = notice.what.partition(f": {wait.reason}")[0]
+        return notice.model_copy(update={"headline": wait.reason, "details": (held, wait.detail)})
+    return notice
 
 
 def _needs_attention(poll: Poll, wait: Wait) -> bool:

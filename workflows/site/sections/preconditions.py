@@ -110,8 +110,9 @@ class Preconditions(ClusterPreconditions):
     """
     node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = True
     """Test each Node's pod network, access to the API, DNS, kubelet and clock, with DaemonSets that `connect` deploys.
-    A new Node must pass each test that the old one passed. `workloads: false` turns it off too. You can name an
-    image with Python 3.11 or newer, which replaces `gcr.io/distroless/python3-debian13:nonroot`.
+    Each test must pass on some Node, and a new Node must pass those that the old one passed. `workloads: false` turns
+    it off too. You can name an image with Python 3.11 or newer, which replaces
+    `gcr.io/distroless/python3-debian13:nonroot`.
     """
 
     @field_validator("node_test", mode="before")

@@ -9,12 +9,11 @@ from collections.abc import Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.machines.removals import Removal, removal_candidates
-from guards.core.gate.replacements.baselines import describe_regressions, waiver_remedies
+from guards.core.gate.replacements.baselines import describe_regressions, relaxed_config_remedy, waiver_remedies
 from guards.core.gate.replacements.cluster_baseline import renewed_baseline, untested_workloads
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated
 from guards.core.workloads import node_test_name
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.node_test import NodeTest
@@ -26,14 +25,14 @@ def untested_waits(poll: Poll, key: str) -> Iterator[Wait]:
     if not untested:
         return
     names = {workload.name for workload in untested}
-    tests = join_truncated(test for test in NodeTest if node_test_name(test) in names)
+    tests = ", ".join(test for test in NodeTest if node_test_name(test) in names)
     regressions = list(dict.fromkeys(workload.regression for workload in untested))
     skip_text = "if this rollout is to fix that, accept the failures, so that no successor must pass those tests"
     skip = Remedy(skip_text, commands.cli(poll, "gate skip", "--workloads"), Risk.SAFEGUARDS)
     deploy, opt_out = node_test_setup_remedies(poll)
     yield Wait(
         "baseline",
-        f"these node tests pass on no Ready Node, and so would not find a broken successor: {tests}",
+        f"these node tests pass on no Ready Node: {tests}",
         detail=describe_regressions(regressions),
         key=key,
         remedies=(*regressions[0].remedies, deploy, skip, *waiver_remedies(poll, regressions), opt_out),
@@ -46,7 +45,7 @@ def node_test_setup_remedies(poll: Poll) -> tuple[Remedy, Remedy]:
     """Return how to deploy the node test, and how to do without it."""
     deploy = "deploy the current node test, with an image in preconditions.nodeTest if the Nodes cannot pull its own"
     opt_out = "to roll out without the node test, set preconditions.nodeTest: false, export and sync"
-    return safe_remedy(deploy, commands.cli(poll, "connect")), Remedy(opt_out, loss=Risk.SAFEGUARDS)
+    return safe_remedy(deploy, commands.cli(poll, "connect")), relaxed_config_remedy(poll, opt_out)
 
 
 def takes_only_failing_nodes(poll: Poll, pool: Pool, removal: Removal) -> bool:
