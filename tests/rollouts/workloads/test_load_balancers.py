@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.workloads.stacks import MINUTE, Stack
 from tests.support.simulator import permit_edits
 from tests.support.workload_cluster import everywhere, is_upgraded
@@ -51,6 +52,12 @@ def test_removing_the_label_lets_one_more_machine_go():
     del lab.apps.hosts["w-3"].labels[LABEL]
     lab.rerun(A_WHILE)
     lab.assert_held(["w-1", "w-2"], f"kubectl label node w-4 {LABEL}-")
+
+
+def test_explain_still_offers_to_remove_the_label_once_no_run_is_active():
+    lab = held()
+    lab.stop_run()
+    assert f"kubectl label node w-3 {LABEL}-" in Terminal(lab).run("capi-rollout explain --cluster homelab").text
 
 
 def test_revert_finishes():
