@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.observations import WorkflowState
 from guards.core.request_record import (
     Ending,
     Origin,
@@ -19,6 +20,7 @@ from guards.core.requests.stops import (
     is_all_work_stopped,
     record_passed_preflight,
     stop_binding,
+    with_stops,
 )
 from guards.kube.capi.fingerprints import kubeadm_config_hash
 from tests.support.core.builders import CP, NOON, WORKERS
@@ -147,3 +149,17 @@ def test_a_stopped_control_plane_is_named_with_the_pools_that_wait_for_it():
         "the rollout of TalosControlPlane homelab-cp was stopped at 2026-01-01 12:00 UTC; "
         "MachineDeployment homelab-workers must wait for the control plane"
     )
+
+
+@pytest.mark.parametrize(
+    ("record", "run", "is_a_persons"),
+    [
+        (after_a_stop(), "earlier", True),
+        (after_a_stop(), "another", False),
+        (RequestRecord(), "earlier", False),
+        (RequestRecord(), "", True),
+    ],
+    ids=["recorded", "overwritten", "lost", "planned"],
+)
+def test_run_without_a_recorded_request_is_not_a_persons(record, run, is_a_persons):
+    assert with_stops(WorkflowState(), record, polled(workflowUid=run).parameters).is_automatic is not is_a_persons
