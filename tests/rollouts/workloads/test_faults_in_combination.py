@@ -80,3 +80,56 @@ def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
         site.remove(site.find("Lease", "capi-rollout-homelab"))
         site.live(10 * MINUTE)
         assert site.removed == CONTROL_PLANE
+
+
+def test_commit_while_a_successor_starts_its_pods_finds_no_fault():
+    lab = Stack("w", workers={"w": 3, "x": 1})
+    lab.apps.add("DaemonSet", "agent", startup=2 * MINUTE)
+    app = add_app(lab)
+    lab.advance(3 * MINUTE)
+    lab.run(until=lambda: "w-3" in lab.removed)
+    lab.rerun(MINUTE)
+    lab.after(5, lab.commit, "w")
+    lab.on_removal("w-4", app.crash)
+    lab.rerun(MINUTE)
+    lab.advance(2 * MINUTE)
+    lab.rerun(6 * MINUTE)
+    lab.rerun(4 * MINUTE)
+    lab.assert_held(["w-1", "w-2", "w-3", "w-4"], "shop/app", "revert it")
+
+
+def test_last_old_worker_that_its_machine_set_recreates_during_a_fault_is_old():
+    lab, _ = held_after("w-1", "w")
+    lab.stop_run()
+    faults.delete(lab, "w-2")
+    lab.advance(10 * MINUTE)
+    lab.rerun(4 * MINUTE)
+    lab.rerun(2 * MINUTE)
+    assert "w-4" not in lab.removed
+    assert "revert it" in lab.advice()
+
+
+def test_commit_that_finds_no_fault_makes_machines_old_although_a_replacement_is_always_open():
+    lab = Stack("w", workers={"w": 3, "x": 1, "y": 1})
+    app = add_app(lab)
+    budget = {"maxConcurrentUnavailable": "2"}
+    lab.plan("y-2", boot=40 * MINUTE)
+    lab.commit("y")
+    lab.advance(5)
+    lab.run(until=lambda: "w-3" in lab.removed and "y-1" in lab.removed, **budget)
+    lab.rerun(3 * MINUTE, **budget)
+    lab.on_removal("w-4", app.crash)
+    lab.change(lab.commit, "w", seconds=4 * MINUTE, **budget)
+    lab.rerun(4 * MINUTE, **budget)
+    assert "y-1" in lab.removed
+    assert [name for name in lab.removed if name != "y-1"] == ["w-1", "w-2", "w-3", "w-4"]
+
+
+def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
+    lab = Stack("w", workers={"w": 2})
+    lab.apps.fail_test("dns", everywhere)
+    lab.run(4 * MINUTE)
+    lab.skip_as_advised()
+    lab.change(lab.revert, "w").succeeded()
+    lab.change(lab.commit, "w", seconds=4 * MINUTE)
+    lab.assert_held([], "dns")

@@ -13,10 +13,10 @@ from dataclasses import replace
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.machines.versions import revert_limit
-from guards.core.gate.replacements.cluster_baseline import has_current_survey, rollout_baseline
+from guards.core.gate.replacements.cluster_baseline import has_current_survey, latest_survey, rollout_baseline
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
-from guards.core.replacements import ReplacementRecords
+from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.wording import join_truncated
 from guards.core.workloads import ClusterBaseline
 from guards.parameters import Scope
@@ -44,10 +44,12 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
     old = (old | like_old) - {record.successor_name for record in started}
     outdated = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons} - old - like_old
     released = outdated.intersection(baseline.released_names)
+    if _was_only_starting(poll, records, released):
+        released = set()
 
     if has_fault(poll, baseline):
         released = outdated
-    elif has_current_survey(poll) and not started and (further := _of_further_rollout(poll, old, outdated - released)):
+    elif _shows_no_fault(poll, started) and (further := _of_further_rollout(poll, old, outdated - released)):
         old |= further
         # What an operator has accepted for the earlier commit is watched again once it works.
         excused_names = tuple(dict.fromkeys((*baseline.excused_names, *baseline.accepted_names)))
@@ -85,6 +87,31 @@ def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:
     return not all(reading.is_passing for reading in poll.snapshot.workload_readings.comparisons.values())
 
 
+def _was_only_starting(poll: Poll, records: ReplacementRecords, released_names: set[str]) -> bool:
+    """Return whether the latest successor is released, and passes for the first time. Every new Node fails at first.
+
+    If another machine has left since, that may have cured a real fault.
+    """
+    known = (*tracked_records(poll).replacements, *records.passed)
+    latest_start = max((record.removal_started_at for record in known if record.removal_started_at), default=None)
+    passed_names = {record.name for record in records.passed if record.successor_name in released_names}
+    return any(
+        record.name in passed_names and record.passed_at is None and record.removal_started_at == latest_start
+        for record in tracked_records(poll).replacements
+    )
+
+
+def _shows_no_fault(poll: Poll, started: list[Replacement]) -> bool:
+    """Return whether a survey has followed each open removal, and no successor with an earlier spec may yet fail."""
+    survey = latest_survey(poll)
+    if survey is None or not has_current_survey(poll):
+        return False
+    outdated_names = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons}
+    if any(record.successor_name in outdated_names for record in started):
+        return False
+    return all(record.removal_started_at and record.removal_started_at < survey.began_at for record in started)
+
+
 def _of_further_rollout(poll: Poll, old_names: set[str], outdated_names: set[str]) -> set[str]:
     """Return those of the outdated machines that would get a spec which no old machine of their pool has."""
     names: set[str] = set()
@@ -96,16 +123,18 @@ def _of_further_rollout(poll: Poll, old_names: set[str], outdated_names: set[str
 
 
 def _with_the_old_template(poll: Poll, old_names: set[str]) -> set[str]:
-    """Return the outdated workers in each pool's oldest MachineSet, if that has an old machine.
+    """Return the outdated workers in each pool's oldest MachineSet, if that has an old machine, or only recreated ones.
 
     Such a set replaces a deleted machine from its own template, so that no commit has outdated the new one.
     """
+    records = tracked_records(poll).replacements
+    recreated_names = {record.successor_name for record in records if record.cause is not Cause.PERMIT}
     names: set[str] = set()
     for pool in poll.snapshot.pools:
         for oldest in pool.machine_sets[:1]:
             machines = poll.snapshot.machines_in_pool(pool)
             members = {each.name for each in machines if each.machine_set_uid == oldest.uid and each.outdated_reasons}
-            if members & old_names:
+            if members & old_names or members <= recreated_names:
                 names |= members
     return names
 
