@@ -22,7 +22,7 @@ CONFIG = {
 }
 NEWS = "you gain"
 GAINS = ("enforce: false", "protect: false", "backstop: false", "disruptionBudgets", "stop")
-NEEDS = ("capi-rollout connect", "registries", "siderolabs/talosctl", "library/python", "host-power", "`volumes`")
+NEEDS = ("capi-rollout connect", "registries", "siderolabs/talosctl", "distroless/python3", "host-power", "`volumes`")
 HOOKS = {"afterMachine": [{"name": "mine", "templateRef": {"name": "mine", "template": "main"}}]}
 
 
@@ -84,7 +84,7 @@ def test_keys_that_the_file_sets_are_no_gain(run, cluster):
     output = run("export").stderr
     assert "disruptionBudgets" in output
     assert [
-        part for part in ("enforce: false", "tryHooks: false", "registries", "library/python") if part in output
+        part for part in ("enforce: false", "tryHooks: false", "registries", "distroless/python3") if part in output
     ] == []
 
 
