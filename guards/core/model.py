@@ -188,7 +188,6 @@ class MachineSet:
     is_outdated: bool
     updates_in_place: bool = False  # it then scales down by moving its Machines to the up-to-date MachineSet
     ready_replicas: int | None = None  # `status.readyReplicas`
-    template_fingerprint: str = field(default="", compare=False)  # comparable with `Pool.spec_parts["template"]`
     outdated_template_values: tuple[str, ...] = ()
     """The values of its template that the MachineDeployment no longer has, such as "version v1.35.0". For messages."""
 

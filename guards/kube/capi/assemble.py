@@ -307,7 +307,6 @@ def _sets_oldest_first(deployment: ParsedPool, owners: _WorkerOwners) -> Iterato
             is_outdated=bool(owners.outdated[machine_set.uid]),
             updates_in_place=machine_set.name in move_sources,
             ready_replicas=machine_set.ready_replicas,
-            template_fingerprint=template_fingerprint(machine_set.template, rollout_after=None),
             outdated_template_values=describe_revert_values(machine_set.template, deployment.template),
         )
 
