@@ -113,6 +113,6 @@ def describe_safeguard_needs(site: Site) -> Iterator[str]:
 
 
 def holds_hosts_without_bmc(site: Site, cluster: Cluster) -> bool:
-    waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+    waivers = site.waivers_of(cluster)
     has_chosen = site.reboots_hosts(cluster) or is_waived(waivers, "host-power", "*")
     return cluster.uses_sidero and site.preconditions.hosts and not has_chosen

@@ -224,7 +224,7 @@ def _apply_rules(site: Site, pools: Sequence[_PoolPatches], findings: _PatchFind
 
 def _judge_pool(site: Site, patches: _PoolPatches, capabilities: Capabilities, findings: _PatchFindings) -> bool:
     """Add what the rules find in one pool to `findings`. Return whether talosctl itself has reported something."""
-    waivers = (*site.preconditions.waive, *patches.cluster.preconditions.waive)
+    waivers = site.waivers_of(patches.cluster)
     next_machine = build_successor(site, patches.cluster, patches.pool, patches.sources, capabilities)
     has_talosctl_finding = False
     for rule, finding in judge(next_machine):

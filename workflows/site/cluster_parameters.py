@@ -54,7 +54,7 @@ def derive_cluster_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str
     if cluster.exempt.keys:
         parameters["exempt"] = ",".join(cluster.exempt.keys)
 
-    waivers = (*site.preconditions.waive, *cluster.preconditions.waive, *storage_waivers(site, cluster))
+    waivers = (*site.waivers_of(cluster), *storage_waivers(site, cluster))
     if waivers:
         parameters["waive"] = ",".join(waivers)
 

@@ -208,6 +208,10 @@ class SiteKeys(ConfigSection):
         }
         return self.preconditions.model_copy(update=derived)
 
+    def waivers_of(self, cluster: Cluster) -> tuple[str, ...]:
+        """Return the waivers that the config file gives a cluster: the site's, and then its own."""
+        return *self.preconditions.waive, *cluster.preconditions.waive
+
     def node_test_image_of(self, cluster: Cluster) -> str:
         """Return the image of a cluster's node test, or "" if it is not to have the test."""
         return self.preconditions.node_test_image if self.enforces(cluster) else ""

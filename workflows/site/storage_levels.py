@@ -51,7 +51,7 @@ def storage_entry_checks(entry: StorageEntry) -> tuple[Check, ...]:
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
-    waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+    waivers = site.waivers_of(cluster)
     checks: list[Check] = []
     for entry in cluster_storage_entries(site, cluster):
         checks += (_with_waivers(check, waivers) for check in storage_entry_checks(entry))

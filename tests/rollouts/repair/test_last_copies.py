@@ -555,14 +555,7 @@ def test_machine_that_was_down_at_a_scale_up_needs_no_name_if_the_roster_shows_t
     world.run().succeeded()
 
 
-@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
-@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
-def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_was_starting(has_rolled_out, flag):
-    world = Outage({"a": 3, "b": 2})
-    if has_rolled_out:
-        world.git.commit("cp")
-        world.run().succeeded()
-    world.cluster.advance(3600)
+def fail_a2_after_deleting_b1_by_hand(world):
     known = {machine.name for machine in world.cluster.machines()}
     world.recorder.deleted_by_hand.add("b-1")
     faults.delete(world.cluster, "b-1")
@@ -571,6 +564,17 @@ def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_
     world.fail("a-2")
     world.cluster.advance(1800)
     world.git.commit("a")
+
+
+@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
+@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
+def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_was_starting(has_rolled_out, flag):
+    world = Outage({"a": 3, "b": 2})
+    if has_rolled_out:
+        world.git.commit("cp")
+        world.run().succeeded()
+    world.cluster.advance(3600)
+    fail_a2_after_deleting_b1_by_hand(world)
     refused = world.run(flag)
     assert "a-2" not in world.permitted
     refused.refused("repair")
@@ -583,14 +587,7 @@ def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_
 def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_is_still_not_ready(flag):
     world = Outage({"a": 3, "b": 2})
     world.cluster.advance(3600)
-    known = {machine.name for machine in world.cluster.machines()}
     world.cluster.plan("b-3", boot=10 * 3600)
-    world.recorder.deleted_by_hand.add("b-1")
-    faults.delete(world.cluster, "b-1")
-    while {machine.name for machine in world.cluster.machines()} <= known:
-        world.cluster.advance(5)
-    world.fail("a-2")
-    world.cluster.advance(1800)
-    world.git.commit("a")
+    fail_a2_after_deleting_b1_by_hand(world)
     world.run(flag)
     assert "a-2" not in world.permitted

@@ -29,7 +29,7 @@ def check_node_tests(facts: DoctorFacts) -> Iterator[ResultRow]:
     for cluster in site.clusters:
         name = f"{cluster.namespace}/{cluster.name}"
         if name in facts.node_test_surveys:
-            waivers = (*site.preconditions.waive, *cluster.preconditions.waive)
+            waivers = site.waivers_of(cluster)
             for row in _check_cluster(name, facts.node_test_surveys[name], site.node_test_image_of(cluster), waivers):
                 yield row.for_cluster(name)
 
