@@ -39,7 +39,7 @@ from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, parse_
 from guards.shared.storage import parse_storage, parse_volumes
 from guards.shared.windows import parse_windows
 
-CONTRACT = "3"
+CONTRACT = "4"
 """Version of the contract between WorkflowTemplate and image: parameters and their meaning, verbs, output files.
 
 An image refuses a template with any other version.
@@ -233,6 +233,11 @@ class Parameters(BaseModel):
         "removed while another machine is down. Without it, an outdated successor is retried although its hook or "
         "a check fails. Implies acknowledge.",
     )
+    replace_machine: OptionalName = text_field(
+        "",
+        description="Replace this Machine and no other, whatever the schedule is. "
+        "It takes `submit`, which deletes the Machine with your credentials.",
+    )
 
     # Supplied by the WorkflowTemplate.
     site_values: str = template_field(
@@ -292,7 +297,7 @@ class Parameters(BaseModel):
     @property
     def acknowledges(self) -> bool:
         """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
-        return self.acknowledge or self.repair or bool(self.repair_machines)
+        return self.acknowledge or self.repair or bool(self.repair_machines or self.replace_machine)
 
     @property
     def compares_workloads(self) -> bool:
@@ -325,7 +330,7 @@ USER_PARAMETER_SPECS = tuple(spec for spec in KNOBS if not spec.is_set_by_templa
 """The run parameters that a user or the Argo Events trigger may set. They become the WorkflowTemplate's arguments."""
 
 
-REPAIR_PARAMETERS = ("repair", "repairMachines")
+REPAIR_PARAMETERS = ("repair", "repairMachines", "replaceMachine")
 """The parameters that only an operator sets, for one run. No trigger and no config file does."""
 PER_RUN_PARAMETERS = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *REPAIR_PARAMETERS)
 """The parameters that say what one run is for. The others are its limits, which the config file can set too."""

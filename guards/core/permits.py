@@ -14,6 +14,14 @@ DEFAULT_OVERRIDE_LIFETIME = timedelta(hours=2)
 """It outlasts any back-off of a controller, and is enough to replace a few bare-metal machines."""
 
 
+GO_AHEAD_LIFETIME = timedelta(seconds=60)
+"""How long a run waits for a person to act on a go-ahead."""
+MAX_DELETE_DELAY = timedelta(seconds=10)
+"""The longest time from the request that reads a valid go-ahead to the DELETE. A later one could overlap another."""
+ATTENDANCE_PERIOD = timedelta(minutes=2)
+"""How far ahead `submit --replace` sets the time until which it promises to wait for the go-ahead."""
+
+
 @dataclass(frozen=True, slots=True)
 class Permit:
     """Permission for one API write that starts to remove or update a machine.
@@ -48,6 +56,12 @@ class Permit:
 
     A run still counts an expired permit as usable until it is revoked. The policy ignores the expiry for a
     DELETE.
+    """
+    go_ahead_of: str = ""
+    """For a *go-ahead*, the name of the Workflow that gives it. Otherwise empty.
+
+    A go-ahead lets the person who has submitted that run delete one Machine. It is counted like any permit, but it is
+    stored in a field that the admission policy does not read, so no controller can use it. It is never renewed.
     """
 
     def has_expired(self, now: datetime) -> bool:
@@ -139,3 +153,11 @@ class Gate:
         """Return the permits, and the overrides as permits."""
         override_permits = tuple(override.as_permit for override in self.overrides)
         return self.permits + override_permits
+
+    def valid_go_ahead(self, workflow_name: str, machine_uid: str, server_now: datetime) -> Permit | None:
+        """Return the go-ahead under which a person may delete this Machine now, or None."""
+        for permit in self.permits:
+            is_for_it = bool(workflow_name) and (permit.go_ahead_of, permit.uid) == (workflow_name, machine_uid)
+            if is_for_it and permit.revoked_at is None and permit.expires_at and not permit.has_expired(server_now):
+                return permit
+        return None

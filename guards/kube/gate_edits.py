@@ -7,7 +7,7 @@ from datetime import datetime
 from guards.core.gate.transitions import revoke_permits
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.kube.fields import get_dict, get_list
-from guards.kube.permits import format_timestamp, permit_entry, with_status
+from guards.kube.permits import format_timestamp, serialize_permits, with_status
 from guards.kube.ports import Object
 
 MAX_HISTORY_ENTRIES = 20  # of `status.overrideHistory`
@@ -78,7 +78,7 @@ def with_gate_closed(
     closed_keys = set(map(_override_key, overrides))
     stored = get_dict(dict(gate.raw_object), "status", "overrides")
     remaining = {key: entry for key, entry in stored.items() if key not in closed_keys}
-    fields = {"overrides": remaining, "permits": list(map(permit_entry, permits)), "overrideHistory": history}
+    fields = {"overrides": remaining, **serialize_permits(permits), "overrideHistory": history}
     if not release_sets:
         return with_status(gate, fields)
 

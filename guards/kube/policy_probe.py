@@ -35,6 +35,7 @@ _PROBE = {
     "currentSetsExpireAt": _ANY_TIME,
     "workloads": {"readAt": _ANY_TIME},
     "lastCopies": [],
+    "goAheads": [],
 }
 """The status that the probe writes. An outdated CRD rejects it. The policy quotes its clock because of the expiry."""
 _POLICY_TIME = re.compile(re.escape(GATE_CLOCK_PREFIX) + r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)")

@@ -42,3 +42,4 @@ class RunParameters(TypedDict, total=False):
     repairAfter: str
     repair: bool | Unchecked
     repairMachines: str
+    replaceMachine: str

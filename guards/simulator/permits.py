@@ -13,7 +13,7 @@ from guards.simulator.stored import StoredObject
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
-    "clusterUID", "currentSetsExpireAt", "passed", "workloads", "lastCopies", "released",
+    "clusterUID", "currentSetsExpireAt", "passed", "workloads", "lastCopies", "released", "goAheads",
 }  # fmt: skip
 """The fields that the CRD declares in the RolloutPermit's status."""
 
@@ -55,6 +55,8 @@ def _validate(record: StoredObject, status: Object) -> None:
         raise Invalid(f'{record.kind} {record.name}: unknown field "status.{min(unknown)}"')
     for permit in status.get("permits") or []:
         _require_fields(record, permit, target_kind=permit.get("kind"), required={"kind", "name", "uid"})
+    for go_ahead in status.get("goAheads") or []:
+        _require_fields(record, go_ahead, target_kind="Machine", required={"kind", "name", "uid", "run", "expiresAt"})
     for target, override in (status.get("overrides") or {}).items():
         kind, _, _name = target.partition("/")
         _require_fields(record, override, target_kind=kind, required={"by", "reason"})

@@ -180,7 +180,7 @@ def test_error_for_invalid_value_states_what_is_expected(texts: dict[str, str], 
 
 
 def test_periodic_resync_command_reads_its_own_parameters_and_ignores_those_of_rollout_steps(tmp_path: Path) -> None:
-    path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="3")
+    path = file(tmp_path / "p.json", namespaces="default,lab", workflowNamespace="argo", contract="4")
     pod = {"CAPI_ROLLOUT_NODE_NAME": "node-1", "CAPI_ROLLOUT_CLUSTER_NAME": "x"}
 
     rounds = read_command(["backstop", path], pod).parameters

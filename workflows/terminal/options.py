@@ -74,6 +74,7 @@ HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts wi
 _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
     "repairMachines": ("--machine", "--repair-machines"),
+    "replaceMachine": ("--replace",),
 }
 HIDDEN_PARAMETERS = ("tcpGeneration",)
 """The run parameters that only the trigger sets. Their flags work, but the help and docs/cli.md omit them."""

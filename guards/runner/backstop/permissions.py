@@ -74,7 +74,7 @@ def _find_abandoned_permits(
 
     The Lease is read after the gate, so a live run that has granted one of them is seen to hold it.
     """
-    unrevoked = (permit for permit in gate.permits if permit.revoked_at is None)
+    unrevoked = (permit for permit in gate.permits if permit.revoked_at is None and not permit.go_ahead_of)
     lasting = tuple(permit for permit in unrevoked if permit.kind == MACHINE or permit.expires_at is None)
     try:
         return () if lasting and _has_live_run(api, namespace, name, now) else lasting

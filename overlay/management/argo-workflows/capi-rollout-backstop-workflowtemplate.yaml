@@ -40,7 +40,7 @@ spec:
       - {name: clusters, value: default/homelab}
       - {name: starts, value: continue}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
-      - {name: contract, value: "3"}
+      - {name: contract, value: "4"}
     script:
       command: [python, "-m", guards, backstop]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]

@@ -94,6 +94,9 @@ spec:
     - name: repairMachines
       description: Comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge.
       value: ""
+    - name: replaceMachine
+      description: "Replace this Machine and no other, whatever the schedule is. It takes `submit`, which deletes the Machine with your credentials."
+      value: ""
   activeDeadlineSeconds: 31536000
   securityContext:
     fsGroup: 65532
@@ -172,7 +175,7 @@ spec:
       - {name: call}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "3"}
+      - {name: contract, value: "4"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -263,6 +266,7 @@ spec:
       - {name: repairAfter, value: "{{workflow.parameters.repairAfter}}"}
       - {name: repair, value: "{{workflow.parameters.repair}}"}
       - {name: repairMachines, value: "{{workflow.parameters.repairMachines}}"}
+      - {name: replaceMachine, value: "{{workflow.parameters.replaceMachine}}"}
       - name: siteValues
         value: |
           defaults:
@@ -273,7 +277,7 @@ spec:
             allVolumes: "true"
             enforce: "true"
             workerOrder: homelab-workers
-      - {name: contract, value: "3"}
+      - {name: contract, value: "4"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -458,7 +462,7 @@ spec:
       - {name: scope}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "3"}
+      - {name: contract, value: "4"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}
@@ -533,7 +537,7 @@ spec:
       - {name: stage}
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
-      - {name: contract, value: "3"}
+      - {name: contract, value: "4"}
       - {name: workflowName, value: "{{workflow.name}}"}
       - {name: workflowNamespace, value: "{{workflow.namespace}}"}
       - {name: workflowUid, value: "{{workflow.uid}}"}

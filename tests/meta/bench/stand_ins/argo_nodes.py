@@ -105,7 +105,7 @@ class LongRun:
 
     def _stage(self, machine: dict, place: int, name: str, outputs: dict) -> None:
         inputs = {"round": str(self._done), "sequence": "workers", "scope": "workers", "stage": name}
-        inputs |= {"clusterName": self.cluster, "clusterNamespace": "default", "contract": "3"}
+        inputs |= {"clusterName": self.cluster, "clusterNamespace": "default", "contract": "4"}
         inputs |= {"workflowName": self.name, "workflowNamespace": "argo", "workflowUid": self.uid}
         self._pod(self._step(machine, place, name, "Retry", "stage", inputs), outputs)
 

@@ -95,7 +95,7 @@ def test_every_step_receives_every_run_parameter(template: Template) -> None:
     own = {
         "siteValues": 'defaults:\n  deadline: "48h"\n'
         'default/homelab:\n  automaticRuns: trigger\n  enforce: "true"\n  workerOrder: homelab-workers\n',
-        "contract": "3",  # an image of contract 2 would let a commit end a stop
+        "contract": "4",  # an image of contract 3 knows neither a named machine nor a named pool
         "workflowName": "{{workflow.name}}",
         "workflowNamespace": "{{workflow.namespace}}",
         "workflowUid": "{{workflow.uid}}",
