@@ -15,12 +15,12 @@ from guards.core.gate.machines.accounting import (
     outstanding_permits,
     usable_permits,
 )
+from guards.core.gate.machines.quorum import quorum_size
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Pool
 from guards.core.permits import Permit
 from guards.core.poll import Poll
-from guards.core.remediation.quorum import quorum_size
 from guards.core.verdict import Finding, Wait
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope

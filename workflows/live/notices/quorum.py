@@ -13,9 +13,9 @@ from datetime import timedelta
 
 from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
+from guards.core.gate.machines.quorum import quorum_size
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
-from guards.core.remediation.quorum import quorum_size
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.rollout.visibility import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_have_lost_endpoint
 from guards.core.wording import join_machine_names

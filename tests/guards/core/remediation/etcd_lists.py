@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
+from guards.core.gate.machines.quorum import find_quorum_risks
 from guards.core.model import Machine
-from guards.core.remediation.quorum import find_quorum_risks
 from tests.support.core.builders import machine
 
 NOBODY = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.9: no answer")

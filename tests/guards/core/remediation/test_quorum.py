@@ -8,8 +8,8 @@ from itertools import combinations_with_replacement, product
 import pytest
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, is_same_host
+from guards.core.gate.machines.quorum import find_quorum_risks, is_etcd_member
 from guards.core.model import Machine
-from guards.core.remediation.quorum import find_quorum_risks, is_etcd_member
 from tests.support.core.builders import machine
 
 STATES = ("healthy", "silent", "learner", "absent")

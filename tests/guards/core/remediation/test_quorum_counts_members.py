@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from guards.core.evidence import EtcdMemberInfo, TalosAnswer
+from guards.core.gate.machines.quorum import is_etcd_member
 from guards.core.model import Machine
-from guards.core.remediation.quorum import is_etcd_member
 from tests.guards.core.remediation.etcd_lists import DARK, Told, address, healthy, machines, own, rules, stale, url
 from tests.support.core.builders import NOON
 

@@ -11,7 +11,7 @@ from itertools import combinations_with_replacement, product
 import pytest
 
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery
-from guards.core.remediation.quorum import find_quorum_risks
+from guards.core.gate.machines.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import NOBODY, machines, url
 
 ACTS = ("reboot", "delete")

@@ -5,7 +5,7 @@ state.
 import pytest
 
 from guards.core.evidence import EtcdMemberInfo
-from guards.core.remediation.quorum import find_quorum_risks
+from guards.core.gate.machines.quorum import find_quorum_risks
 from tests.guards.core.remediation.etcd_lists import DARK, Told, healthy, machines, own, stale, url
 from tests.support.messages import says
 
