@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator
 from pydantic.alias_generators import to_camel
 
 from guards.shared.check_specs import decode_checks
@@ -64,6 +64,11 @@ Role = Literal[Scope.CONTROL_PLANE, Scope.WORKERS]
 
 SCOPES: tuple[Role, Role] = (Scope.CONTROL_PLANE, Scope.WORKERS)
 """The two scopes, in rollout order."""
+
+
+def scope_of_pool_name(name: str) -> Role:
+    """Return the scope of an entry of the parameter `pools`."""
+    return Scope.CONTROL_PLANE if name == Scope.CONTROL_PLANE else Scope.WORKERS
 
 
 class BudgetScope(StrEnum):
@@ -165,6 +170,11 @@ class Parameters(BaseModel):
 
     cluster_name: Name = Field(description="Name of the Cluster API Cluster.")
     cluster_namespace: Name = text_field("default", description="Namespace of the Cluster.")
+    pools: PoolNames = text_field(
+        "",
+        description="Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held. "
+        "Empty means all in the scope.",
+    )
     scope: Scope = text_field(Scope.ALL, description="Machines to supervise.")
     max_concurrent_unavailable: Count = text_field(
         "1", ge=1, le=10_000,
@@ -294,6 +304,16 @@ class Parameters(BaseModel):
     workflow_uid: str = template_field("", max_length=64, description="UID of this Workflow.")
     node_name: OptionalName = template_field("", description="Node that runs this pod.")
 
+    @field_validator("scope")
+    @classmethod
+    def _narrow_to_pools(cls, scope: Scope, info: ValidationInfo) -> Scope:
+        """Return the smallest scope that has the named pools, so that a rule about scopes need not know of them."""
+        names = info.data.get("pools", ())
+        if outside := [name for name in names if scope not in (Scope.ALL, scope_of_pool_name(name))]:
+            raise ValueError(f"{scope} leaves out the pool {outside[0]}; naming the pools is enough")
+        scopes = set(map(scope_of_pool_name, names))
+        return scopes.pop() if len(scopes) == 1 else scope
+
     @property
     def acknowledges(self) -> bool:
         """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
@@ -332,7 +352,15 @@ USER_PARAMETER_SPECS = tuple(spec for spec in KNOBS if not spec.is_set_by_templa
 
 REPAIR_PARAMETERS = ("repair", "repairMachines", "replaceMachine")
 """The parameters that only an operator sets, for one run. No trigger and no config file does."""
-PER_RUN_PARAMETERS = ("clusterName", "clusterNamespace", "scope", "tcpGeneration", "acknowledge", *REPAIR_PARAMETERS)
+PER_RUN_PARAMETERS = (
+    "clusterName",
+    "clusterNamespace",
+    "pools",
+    "scope",
+    "tcpGeneration",
+    "acknowledge",
+    *REPAIR_PARAMETERS,
+)
 """The parameters that say what one run is for. The others are its limits, which the config file can set too."""
 
 

@@ -23,6 +23,7 @@ class RunParameters(TypedDict, total=False):
 
     clusterName: str
     clusterNamespace: str
+    pools: str
     scope: ScopeName | Unchecked
     maxConcurrentUnavailable: int | Unchecked
     pollInterval: str

@@ -126,7 +126,7 @@ def _split_optional_names(value: object) -> object:
     return _split_names(value)
 
 
-def _split_machine_names(value: object) -> object:
+def _split_typed_names(value: object) -> object:
     """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
     if not isinstance(value, str):
         return value
@@ -156,8 +156,8 @@ Name = Annotated[str, AfterValidator(_validate_name)]  # a DNS label, such as th
 Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]
 OptionalName = Annotated[str, AfterValidator(_validate_optional_name)]
 """An object's name, or "". Unlike a `Name`, it may contain dots and have up to 253 characters."""
-PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_optional_names)]
-MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_machine_names)]
+PoolNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_typed_names)]
+MachineNames = Annotated[tuple[OptionalName, ...], BeforeValidator(_split_typed_names)]
 
 Count = Annotated[int, BeforeValidator(_validate_count)]
 Switch = Annotated[bool, BeforeValidator(_validate_boolean)]

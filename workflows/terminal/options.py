@@ -73,6 +73,7 @@ HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts wi
 
 _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
+    "pools": ("--pool", "--pools"),
     "repairMachines": ("--machine", "--repair-machines"),
     "replaceMachine": ("--replace",),
 }
@@ -167,7 +168,7 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     """Return the function parameter from which Typer derives the flag of a run parameter."""
     help_text = spec.help
     value_type: Any = str | None
-    if spec.name == "repairMachines":
+    if spec.name in ("pools", "repairMachines"):
         help_text += " The flag can be repeated."
         value_type = list[str] | None
     default = _DEFAULT_DESCRIPTIONS.get(spec.name, spec.default or "empty")

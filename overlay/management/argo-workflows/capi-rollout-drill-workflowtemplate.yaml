@@ -26,6 +26,9 @@ spec:
     - name: clusterNamespace
       description: Namespace of the Cluster.
       value: default
+    - name: pools
+      description: "Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held. Empty means all in the scope."
+      value: ""
     - name: scope
       description: Machines to supervise.
       enum: [all, control-plane, workers]
@@ -212,6 +215,7 @@ spec:
       parameters:
       - {name: clusterName, value: "{{workflow.parameters.clusterName}}"}
       - {name: clusterNamespace, value: "{{workflow.parameters.clusterNamespace}}"}
+      - {name: pools, value: "{{workflow.parameters.pools}}"}
       - {name: scope, value: "{{workflow.parameters.scope}}"}
       - {name: maxConcurrentUnavailable, value: "{{workflow.parameters.maxConcurrentUnavailable}}"}
       - {name: pollInterval, value: "{{workflow.parameters.pollInterval}}"}
