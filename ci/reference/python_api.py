@@ -9,7 +9,9 @@ from dataclasses import is_dataclass
 from importlib import import_module
 from itertools import pairwise
 from operator import attrgetter
-from typing import Any
+from typing import Any, get_args
+
+from pydantic import BaseModel
 
 MARKER = "<!-- Generated from the docstrings by `python -m ci.reference`. Do not edit below this line. -->\n"
 _WIDTH = 100
@@ -28,6 +30,9 @@ def python_api(page: str) -> str:
         "Fault.power_off",
         "Fault.failing_check",
     )
+    sections = _find_sections(workflows.Site)
+    for name in sections.keys() - {"Hook", "Storage"}:  # those two have more to say than their keys
+        del of_workflows[name]
     of_workflows["Exported"] = import_module("workflows.exporter").Exported
     of_guards = _public(guards, "Cluster.connect", "Cluster.from_objects", "Cluster.machines", "Result.raise_if_failed")
     text = page[: page.index(MARKER)] + MARKER
@@ -35,7 +40,40 @@ def python_api(page: str) -> str:
         text += f"\n## {package}\n"
         for name in sorted(public, key=lambda name: (_rank(name, public), name)):
             text += f"\n{_entry(name, public[name])}\n"
-    return text
+    return text + _section_table(sections)
+
+
+def _find_sections(site: type[BaseModel]) -> dict[str, list[str]]:
+    """Return the name of each class that a Site is built from, with the arguments that take it."""
+    arguments: dict[str, list[str]] = {}
+    models = [site]
+    for model in models:  # grows as classes are found
+        for name, field in model.model_fields.items():
+            for section in _models_in(field.annotation):
+                arguments.setdefault(section.__name__, []).append(f"{model.__name__}.{name}")
+                if section not in models:
+                    models.append(section)
+    return arguments
+
+
+def _models_in(annotation: Any) -> Iterator[type[BaseModel]]:
+    if not get_args(annotation) and inspect.isclass(annotation) and issubclass(annotation, BaseModel):
+        yield annotation
+    for argument in get_args(annotation):
+        yield from _models_in(argument)
+
+
+def _section_table(sections: dict[str, list[str]]) -> str:
+    lines = [
+        "\n## Sections of a Site\n",
+        "Import these classes from `workflows`. Their keyword arguments are the [keys](configuration.md) of the config "
+        "file in snake case, as in [this example](python.md#a-site-in-python).\n",
+        "| Class | Argument that takes it |",
+        "|---|---|",
+    ]
+    for name, arguments in sorted(sections.items()):
+        lines.append(f"| `{name}` | {', '.join(f'`{argument}`' for argument in arguments)} |")
+    return "\n".join(lines) + "\n"
 
 
 def _public(package: Any, *methods: str) -> dict[str, Any]:

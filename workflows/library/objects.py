@@ -1,7 +1,7 @@
 """The exported manifests as Hera objects."""
 
 import os
-from typing import Literal, TypeVar, cast
+from typing import TYPE_CHECKING, Literal, TypeVar, cast, overload
 
 from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
@@ -19,6 +19,11 @@ from workflows.submission.workflow import build_run_manifest
 W = TypeVar("W", bound=Workflow)
 StepName = Literal["rollout", "preflight", "control-plane", "workers", "report"]
 
+if TYPE_CHECKING:
+
+    class _PodStep(models.Template):
+        script: models.ScriptTemplate  # optional in Hera, but each of our steps that runs a pod has one
+
 
 def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTemplate:
     """Return the WorkflowTemplate `capi-rollout-orchestrator` as a new Hera object.
@@ -28,6 +33,12 @@ def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTempl
     return _to_hera_object(WorkflowTemplate, template.build(site))
 
 
+@overload
+def step(
+    workflow_template: WorkflowTemplate, name: Literal["preflight", "control-plane", "workers", "report"]
+) -> "_PodStep": ...
+@overload
+def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template: ...
 def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template:
     """Return the template of one step, for a `customize` function to change in place.
 

@@ -16,6 +16,7 @@ from workflows.site.sections.forms import (
     SOPS_FILE_NAME,
     USER_NAME,
     ConfigSection,
+    Items,
     Provider,
     ServiceAccount,
 )
@@ -45,7 +46,7 @@ class SiteKeys(ConfigSection):
     """Argo Workflows settings."""
     image: Image
     """The container image that the workflow steps run."""
-    clusters: tuple[Cluster, ...] = Field(strict=False)
+    clusters: Items[Cluster] = Field(strict=False)
     """The workload clusters. At least one is required."""
     enforce: bool = True
     """Hold each machine until a run permits its removal. If false, there is no gate, and runs only watch. See
@@ -114,7 +115,7 @@ class SiteKeys(ConfigSection):
     """Notifications about runs. None are sent by default."""
     events: Events = Events()
     """Settings for starting a run through Argo Events when a control plane changes."""
-    windows: tuple[WindowText, ...] = Field(default=(), strict=False)
+    windows: Items[WindowText] = Field(default=(), strict=False)
     """Maintenance windows, such as `sat,sun 22:00 6h Europe/Berlin`.
 
     Clusters roll out only during them.
@@ -135,7 +136,7 @@ class SiteKeys(ConfigSection):
     """Name of a Secret in `argo.namespace` with the key `url`, and optionally `proxy`. The backstop sends a GET there
     after each pass, unless the pass has failed, or could not notify anybody of what waits.
     """
-    service_accounts: tuple[Literal["submitter", "guards"], ...] = Field(default=(), strict=False)
+    service_accounts: Items[Literal["submitter", "guards"]] = Field(default=(), strict=False)
     """ServiceAccounts to generate for your own Workflows: `submitter` for a `rollout()` step, and `guards` for a script
     that calls `guards`. See docs/python.md#serviceaccounts.
     """
@@ -145,7 +146,7 @@ class SiteKeys(ConfigSection):
     """
     monitoring: bool = False
     """Generate Prometheus Operator alerts and a Grafana dashboard."""
-    secrets: tuple[Annotated[str, Field(pattern=SOPS_FILE_NAME)], ...] = Field(default=(), strict=False)
+    secrets: Items[Annotated[str, Field(pattern=SOPS_FILE_NAME)]] = Field(default=(), strict=False)
     """SOPS-encrypted files next to the WorkflowTemplate. ksops decrypts them when Argo CD builds the overlay."""
 
     @model_validator(mode="before")

@@ -84,7 +84,9 @@ class _LoadedValues:
 
 
 class Site(SiteKeys):
-    """The validated configuration of one installation. Read it from rollout.yaml with `Site.load`."""
+    """The validated configuration of one installation. Read it from rollout.yaml with `Site.load`, or build it from
+    [sections](#sections-of-a-site).
+    """
 
     _patch_sources: PatchSources = PrivateAttr(default_factory=PatchSources)
     _hook_files: HookFiles = PrivateAttr(default_factory=HookFiles)

@@ -307,6 +307,9 @@ def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: p
     assert len(api.posts()) == 3
     assert names["firmware"].to_dict()["spec"]["synchronization"]["mutexes"][0]["name"] == "default/homelab"
     assert part(workflow_template("rollout.yaml"), "workers")["nodeSelector"] == {"role": "management"}
+    assert part(workflow_template("rollout.yaml"), "workers")["script"]["resources"]["limits"] == {"memory": "512Mi"}
+    assert part(workflow_template("rollout.yaml"), "report")["script"]["resources"]["limits"] == {"memory": "256Mi"}
+    assert any("ceph-metrics" in path.read_text() for path in Path("fleet/overlay").rglob("*.yaml"))
 
     recording = Recording("talos", "v1beta2")
     recording.down(recording.workers[:2])
@@ -357,8 +360,8 @@ def test_argo_lint_accepts_the_step_that_the_manual_adds(with_added_step: Path, 
 
 @pytest.mark.thorough
 def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, repository: Path) -> None:
-    planted = Path(__file__).with_name("typed_program.py")
-    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", str(manual), str(planted)]
+    programs = [manual, *(Path(__file__).with_name(name) for name in ("typed_program.py", "typed_site.py"))]
+    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", *map(str, programs)]
     done = subprocess.run(command, cwd=repository, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 

@@ -1,18 +1,22 @@
-"""The public types list what the code accepts. test_own_workflows.py runs mypy on typed_program.py."""
+"""The public types list what the code accepts. test_own_workflows.py runs mypy on the typed_*.py programs."""
 
 from inspect import signature
 from typing import get_args
 
 import pytest
+import yaml
 from hera.workflows import Task
 
+import workflows
 from guards import RunParameters, Unchecked
 from guards.library.arguments import PhaseName
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.argo.hooks import Phase
+from tests.workflows.library import typed_site
 from tests.workflows.library.test_own_workflows import FLEET
-from workflows import Storage, hera_workflow
+from workflows import Site, Storage, hera_workflow, step
 from workflows.library.own_workflows import StepOptions
+from workflows.yamls.header import PROGRAM_EXPORT_NOTICE
 
 
 def test_run_parameters_are_those_that_a_user_may_set():
@@ -42,3 +46,30 @@ def test_unchecked_parameter_gives_the_same_workflow():
 
 def test_unchecked_storage_kind_gives_the_same_entry():
     assert Storage(kind=Unchecked("rook"), disks="kept") == Storage(kind="rook", disks="kept")
+
+
+def test_every_section_of_a_site_is_public_and_is_in_the_program_that_mypy_checks():
+    sections = {name for name in Site.model_json_schema()["$defs"] if not name.startswith("_")}
+    assert sections <= set(workflows.__all__)
+    assert sections <= set(vars(typed_site))
+
+
+@pytest.mark.thorough
+def test_site_in_python_exports_the_same_as_its_config_file(tmp_path):
+    site = typed_site.SITE
+    config = site.model_dump(mode="json", by_alias=True, exclude_unset=True)
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))
+    workflows.export(site, tmp_path)
+
+    (change,) = workflows.export(tmp_path / "rollout.yaml", tmp_path, check=True).changes
+    assert change.old.replace(PROGRAM_EXPORT_NOTICE, "") == change.new
+    assert config["argo"]["instanceID"] == "metal"
+    assert isinstance(site.clusters, tuple)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("enforce", [True, False])
+def test_steps_that_are_typed_as_scripts_are_scripts(enforce):
+    site = Site(image=workflows.Image(tag="1"), clusters=[workflows.Cluster(name="lab")], enforce=enforce)
+    template = workflows.hera_workflow_template(site)
+    assert all(step(template, name).script for name in ("preflight", "control-plane", "workers", "report"))

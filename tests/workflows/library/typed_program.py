@@ -8,7 +8,21 @@ from typing import Final, assert_type, cast
 from hera.workflows import Container, Resource, WorkflowTemplate, script
 
 import guards
-from workflows import Hook, Site, Storage, drill, hera_workflow, rollout, run_hook, simulate, step, submit, wait
+from workflows import (
+    Cluster,
+    Hook,
+    Pool,
+    Site,
+    Storage,
+    drill,
+    hera_workflow,
+    rollout,
+    run_hook,
+    simulate,
+    step,
+    submit,
+    wait,
+)
 
 
 @script()
@@ -20,13 +34,22 @@ def wrong_names(site: Site, cluster: guards.Cluster, template: WorkflowTemplate)
     guards.within_budget(cluster, scope="worker")  # type: ignore[arg-type]
     guards.wait_until_settled(cluster, scope="controlplane")  # type: ignore[arg-type]
     run_hook(site, "before_machine", announce)  # type: ignore[arg-type]
-    step(template, "wrokers")  # type: ignore[arg-type]
+    step(template, "wrokers")  # type: ignore[call-overload]
     Storage(kind="ceph", disks="wiped")  # type: ignore[arg-type]
     Storage(kind="rook", disks="wipe")  # type: ignore[arg-type]
     rollout(site, "lab", scope="workers")  # type: ignore[call-arg]
     rollout(site, "lab", depend="staging")  # type: ignore[call-arg]
     Hook(name="announce", python=announce, retry=1)  # type: ignore[call-arg]
     print(site.clusters[0].nmae)  # type: ignore[attr-defined]
+
+
+def wrong_sections(template: WorkflowTemplate) -> None:
+    Cluster(name="lab", windows="sat 22:00 6h")  # type: ignore[arg-type]
+    Cluster(name="lab", workers=["gpu"])  # type: ignore[list-item]
+    Cluster(name="lab", controlPlane=None)  # type: ignore[call-arg]
+    Cluster(name="lab").workers.append(Pool(name="gpu"))  # type: ignore[union-attr]
+    Site(clusters=[Cluster(name="lab")])  # type: ignore[call-arg]
+    print(step(template, "rollout").script.resources)  # type: ignore[union-attr]
 
 
 def wrong_parameters(site: Site, cluster: guards.Cluster) -> None:

@@ -21,6 +21,7 @@ from workflows.site.sections.forms import (
     RESOURCE_NAME,
     ConfigSection,
     Duration,
+    Items,
     KindName,
     Name,
     raise_validation_errors,
@@ -220,4 +221,4 @@ class HealthCheck(ConfigSection):
         )
 
 
-Checks = Annotated[tuple[HealthCheck, ...], Field(strict=False)]
+Checks = Annotated[Items[HealthCheck], Field(strict=False)]

@@ -24,6 +24,7 @@ from workflows.site.sections.forms import (
     API_VERSION,
     OBJECT_NAME,
     ConfigSection,
+    Items,
     KeyPath,
     KindName,
     Name,
@@ -112,7 +113,7 @@ class Exempt(ConfigSection):
 
     control_plane: bool = False
     """Let the control plane roll out without permits. Workers still wait for it to finish."""
-    machine_deployments: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
+    machine_deployments: Items[Annotated[str, Field(pattern=OBJECT_NAME)]] = Field(default=(), strict=False)
     """Names of the MachineDeployments that roll out without permits.
 
     Runs ignore their machines and do not count them against the unavailability budget.
@@ -130,6 +131,8 @@ class Exempt(ConfigSection):
 
 
 class Cluster(ConfigSection):
+    """The config of one workload cluster."""
+
     name: Name
     """Name of the Cluster."""
     namespace: Name = "default"
@@ -145,14 +148,14 @@ class Cluster(ConfigSection):
     If `overlay` is set, it is required and a TalosControlPlane is generated from it. Otherwise only its rollout
     settings, such as `soak` and `checks`, apply.
     """
-    workers: tuple[Pool, ...] = Field(default=(), strict=False)
+    workers: Items[Pool] = Field(default=(), strict=False)
     """The cluster's MachineDeployments.
 
     If `overlay` is set, at least one is required and their manifests are generated. Otherwise only their rollout
     settings, such as `soak` and `checks`, apply.
     """
     infrastructure: Annotated[
-        tuple[Infrastructure, ...],
+        Items[Infrastructure],
         Field(strict=False),
         BeforeValidator(
             _wrap_single_mapping,
@@ -176,7 +179,7 @@ class Cluster(ConfigSection):
     """If false, neither Argo Events nor the backstop starts a run for this cluster. Every change is then
     held until you, or a Workflow of yours, submit one.
     """
-    windows: tuple[WindowText, ...] | None = Field(default=None, strict=False)
+    windows: Items[WindowText] | None = Field(default=None, strict=False)
     """Maintenance windows for this cluster's runs, replacing the top-level `windows`.
 
     `[]` allows rollouts at any time.
@@ -201,7 +204,7 @@ class Cluster(ConfigSection):
     """Health checks for this cluster, in addition to the top-level `checks`."""
     hooks: Hooks = Hooks()
     """Hooks for this cluster. They run after the top-level `hooks`."""
-    worker_order: tuple[Annotated[str, Field(pattern=OBJECT_NAME)], ...] = Field(default=(), strict=False)
+    worker_order: Items[Annotated[str, Field(pattern=OBJECT_NAME)]] = Field(default=(), strict=False)
     """The order in which a run rolls out MachineDeployments, by name.
 
     Unlisted ones follow alphabetically. Defaults to the order of the `workers` entries that set `replicas`.

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 from pydantic import (
     BaseModel,
@@ -112,6 +112,13 @@ Provider = Annotated[str, Field(pattern=PROVIDER)]
 ServiceAccount = Annotated[str, Field(pattern=SERVICE_ACCOUNT)]
 Version = Annotated[str, Field(pattern=VERSION)]
 TalosVersion = Annotated[str, Field(pattern=TALOS_VERSION)]
+
+_T = TypeVar("_T")
+if TYPE_CHECKING:  # a program may pass a list; `Sequence` would also admit a `str` for a list of strings
+    Items = tuple[_T, ...] | list[_T]
+else:
+    Items = tuple[_T, ...]
+"""The value of a key that is a list in the config file. It is always a tuple after validation."""
 
 KeyPath = tuple[str | int, ...]
 """The keys and list indexes that lead to a value of the config file."""

@@ -16,6 +16,7 @@ from workflows.site.sections.forms import (
     PYTHON_REFERENCE,
     ConfigSection,
     Duration,
+    Items,
     Name,
 )
 from workflows.site.sections.pods import ObjectName
@@ -53,11 +54,11 @@ class HookContainer(ConfigSection):
 
     image: Annotated[str, Field(pattern=NOT_BLANK)]
     """The image, with its tag or digest."""
-    command: tuple[str, ...] = Field(default=(), strict=False)
+    command: Items[str] = Field(default=(), strict=False)
     """The entrypoint. Without it, Argo looks it up in the image's registry."""
-    args: tuple[str, ...] = Field(default=(), strict=False)
+    args: Items[str] = Field(default=(), strict=False)
     """Arguments of the entrypoint."""
-    env: tuple[HookEnv, ...] = Field(default=(), strict=False)
+    env: Items[HookEnv] = Field(default=(), strict=False)
     """Additional environment variables for the hook's container."""
 
 
@@ -152,7 +153,7 @@ class Hook(ConfigSection):
     """
     template_ref: TemplateRef | None = None
     """A template in a separately installed WorkflowTemplate to run as the hook."""
-    inputs: tuple[Annotated[str, AfterValidator(_validate_input_name)], ...] = Field(default=(), strict=False)
+    inputs: Items[Annotated[str, AfterValidator(_validate_input_name)]] = Field(default=(), strict=False)
     """For a `templateRef` hook: which of the values available to hooks, such as `machine`, to pass to the template as
     input parameters.
     """
@@ -163,7 +164,7 @@ class Hook(ConfigSection):
 
     The default, `capi-rollout-hook`, may only report results to Argo.
     """
-    workload_rules: tuple[WorkloadRule, ...] = Field(default=(), strict=False)
+    workload_rules: Items[WorkloadRule] = Field(default=(), strict=False)
     """What the hook may do in the workload cluster. It gets `$KUBECONFIG` for an account that `connect` creates."""
     timeout: Annotated[Duration, AfterValidator(_validate_timeout)] = "10m"
     """Time limit for each attempt of the hook.
@@ -242,13 +243,13 @@ class Hooks(ConfigSection):
     The hooks in each list run in order, except that those with `afterStorage` run last.
     """
 
-    before_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
+    before_rollout: Items[Hook] = Field(default=(), strict=False)
     """Hooks that run once per run, before the first machine is removed."""
-    before_machine: tuple[Hook, ...] = Field(default=(), strict=False)
+    before_machine: Items[Hook] = Field(default=(), strict=False)
     """Hooks that run before each machine is removed."""
-    after_machine: tuple[Hook, ...] = Field(default=(), strict=False)
+    after_machine: Items[Hook] = Field(default=(), strict=False)
     """Hooks that run after each machine has been replaced."""
-    after_rollout: tuple[Hook, ...] = Field(default=(), strict=False)
+    after_rollout: Items[Hook] = Field(default=(), strict=False)
     """Hooks that run at the end of a run, also after a failure or a stop. A failed hook does not skip the others."""
 
     def of(self, phase: Phase) -> tuple[Hook, ...]:

@@ -63,9 +63,11 @@ PingSecret = Annotated[Name, BeforeValidator(_require_secret_name)]
 
 
 class Argo(ConfigSection):
+    """The installation of Argo Workflows that runs the rollouts."""
+
     namespace: Name = "argo"
     """Namespace of the WorkflowTemplate and its runs. A namespaced controller must manage this namespace."""
-    instance_id: Annotated[str, Field(pattern=LABEL_VALUE)] | None = Field(default=None, alias="instanceID")
+    instance_id: Annotated[Annotated[str, Field(pattern=LABEL_VALUE)] | None, Field(alias="instanceID")] = None
     """The `instanceID` of the workflow controller, if it has one. See docs/compatibility.md#argo-workflows."""
     deadline: Annotated[str, AfterValidator(_validate_deadline)] = RUN_DEADLINE
     """Maximum duration of a run, not counting time spent in queues or waiting for checks, soak times, approvals or
@@ -115,6 +117,8 @@ def is_placeholder_image(image: str) -> bool:
 
 
 class Remediation(ConfigSection):
+    """What a run may do to a stuck machine."""
+
     enabled: bool = False
     """Allow runs to reboot a stuck machine. With the parameter `remediate: reboot-delete`, they also delete it if it
     stays stuck.
@@ -126,6 +130,8 @@ class Remediation(ConfigSection):
 
 
 class Hosts(ConfigSection):
+    """What a run does for bare-metal hosts without a BMC."""
+
     reboot_freed: bool = False
     """For Sidero Metal: reboot each freed host that has no BMC, so that Sidero **erases all its disks**.
     It implies `preconditions.hosts`, and needs the credential in `remediation.talosSecret`. See docs/hosts.md.
@@ -170,6 +176,8 @@ def _expand_bus_name(value: object) -> object:
 
 
 class Events(ConfigSection):
+    """The trigger, which starts runs through Argo Events."""
+
     enabled: bool = True
     """Generate the EventSource and Sensor that start a run when a control plane changes."""
     event_bus: Annotated[
@@ -180,6 +188,8 @@ class Events(ConfigSection):
 
 
 class Notification(ConfigSection):
+    """The receiver of notifications."""
+
     receiver: Annotated[str, Field(pattern=NOTIFY_RECEIVER)]
     """Where to send notifications: `ntfy`, `slack`, `discord`, `webhook`, `alertmanager` or `nobody`."""
     secret: Name = "capi-rollout-notify"  # noqa: S105 - the name of a Secret

@@ -4,13 +4,15 @@ from typing import Annotated
 
 from pydantic import Field
 
-from workflows.site.sections.forms import OBJECT_NAME, QUANTITY, TAINT_EFFECT, TOLERATION_OPERATOR, ConfigSection
+from workflows.site.sections.forms import OBJECT_NAME, QUANTITY, TAINT_EFFECT, TOLERATION_OPERATOR, ConfigSection, Items
 
 Quantity = Annotated[str, Field(pattern=QUANTITY)]
 ObjectName = Annotated[str, Field(pattern=OBJECT_NAME)]
 
 
 class Requests(ConfigSection):
+    """The resource requests of a step's container."""
+
     cpu: Quantity = "50m"
     """CPU request."""
     memory: Quantity = "96Mi"
@@ -18,6 +20,8 @@ class Requests(ConfigSection):
 
 
 class Limits(ConfigSection):
+    """The resource limits of a step's container."""
+
     cpu: Quantity | None = None
     """CPU limit. Unset by default, because throttling slows the start of each step."""
     memory: Quantity = "256Mi"
@@ -25,6 +29,8 @@ class Limits(ConfigSection):
 
 
 class Resources(ConfigSection):
+    """The resources of a step's container."""
+
     requests: Requests = Requests()
     """Resource requests."""
     limits: Limits = Limits()
@@ -32,6 +38,8 @@ class Resources(ConfigSection):
 
 
 class Toleration(ConfigSection):
+    """A Kubernetes toleration."""
+
     key: str | None = None
     """Taint key to tolerate."""
     operator: Annotated[str, Field(pattern=TOLERATION_OPERATOR)] = "Equal"
@@ -48,21 +56,25 @@ class Toleration(ConfigSection):
 
 
 class Secret(ConfigSection):
+    """A reference to a Secret."""
+
     name: ObjectName
     """Name of the Secret."""
 
 
 class PodTemplate(ConfigSection):
+    """The scheduling and resources of the step pods."""
+
     node_selector: dict[str, str] = Field(default={})
     """Node labels that the pods require."""
-    tolerations: tuple[Toleration, ...] = Field(default=(), strict=False)
+    tolerations: Items[Toleration] = Field(default=(), strict=False)
     """Tolerations for the step pods.
 
     They are added to the two built-in ones, which evict a pod from a failed Node after 30 seconds.
     """
     resources: Resources = Resources()
     """Resources of the step container."""
-    image_pull_secrets: tuple[Secret, ...] = Field(default=(), strict=False)
+    image_pull_secrets: Items[Secret] = Field(default=(), strict=False)
     """Pull Secrets for the step image, in `argo.namespace`."""
     priority_class_name: ObjectName | None = None
     """PriorityClass of the pods."""

@@ -9,7 +9,16 @@ from pydantic.alias_generators import to_camel
 
 from guards.shared.messages.text import short_repr
 from workflows.site.sections.checks import Checks
-from workflows.site.sections.forms import BOOTLOADER, NOT_BLANK, ConfigSection, KeyPath, Name, TalosVersion, Version
+from workflows.site.sections.forms import (
+    BOOTLOADER,
+    NOT_BLANK,
+    ConfigSection,
+    Items,
+    KeyPath,
+    Name,
+    TalosVersion,
+    Version,
+)
 from workflows.site.sections.hooks import Hooks
 from workflows.site.sections.waits import PoolApproval, Soak
 
@@ -42,9 +51,9 @@ class BoardOverlay(ConfigSection):
 class ImageFactory(ConfigSection):
     """The Talos Image Factory schematic that machines install."""
 
-    extensions: tuple[NonBlankText, ...] = Field(default=(), strict=False)
+    extensions: Items[NonBlankText] = Field(default=(), strict=False)
     """Official system extensions, such as `siderolabs/nvme-cli`."""
-    extra_kernel_args: tuple[NonBlankText, ...] = Field(default=(), strict=False)
+    extra_kernel_args: Items[NonBlankText] = Field(default=(), strict=False)
     """Kernel arguments to build into the image."""
     overlay: BoardOverlay | None = None
     """Overlay for a single-board computer."""
@@ -69,7 +78,7 @@ class Defaults(ConfigSection):
     """Talos version to generate the machine configuration for, such as `v1.12`."""
     machine_template: Name | None = None
     """Name of the infrastructure machine template."""
-    strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
+    strategic_patches: Items[Patch] = Field(default=(), strict=False)
     """Talos machine configuration patches, applied before a pool's own. Changing them replaces every machine."""
     image_factory: ImageFactory | None = None
     """Image Factory schematic for pools without their own. Needs `controlPlaneProvider: talos-community`."""
@@ -91,7 +100,7 @@ class Pool(ConfigSection):
     """Talos version to generate the machine configuration for, such as `v1.12`."""
     machine_template: Name | None = None
     """Name of the infrastructure machine template."""
-    strategic_patches: tuple[Patch, ...] = Field(default=(), strict=False)
+    strategic_patches: Items[Patch] = Field(default=(), strict=False)
     """Talos machine configuration patches. Changing them replaces every machine of the pool."""
     image_factory: ImageFactory | None = None
     """Talos Image Factory schematic for this pool; `{}` for none.
@@ -109,6 +118,8 @@ class Pool(ConfigSection):
 
 
 class ControlPlane(Pool):
+    """The config of a cluster's control plane."""
+
     replicas: Annotated[int, Field(ge=3, le=9)] | None = None
     """Number of control-plane machines.
 

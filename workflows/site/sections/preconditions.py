@@ -15,6 +15,7 @@ from workflows.site.sections.forms import (
     IMAGE_TAG,
     PATTERN_DESCRIPTIONS,
     ConfigSection,
+    Items,
     Name,
 )
 
@@ -44,6 +45,8 @@ class TalosctlImage(ConfigSection):
 
 
 class DisruptionBudgets(ConfigSection):
+    """The credential with which a run reads PodDisruptionBudgets."""
+
     secret: Name
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a read-only kubeconfig, used to read
     the workload cluster's PodDisruptionBudgets.
@@ -61,7 +64,7 @@ def _expand_talosctl_switch(value: object) -> object:
 class ClusterPreconditions(ConfigSection):
     """The precondition failures to ignore for one cluster."""
 
-    waive: tuple[Annotated[str, AfterValidator(validate_waiver)], ...] = Field(default=(), strict=False)
+    waive: Items[Annotated[str, AfterValidator(validate_waiver)]] = Field(default=(), strict=False)
     """Preconditions to ignore: `RULE`, or `RULE/NAME` such as `host-power/server-3`. `*` matches any text."""
 
 

@@ -17,6 +17,7 @@ from workflows.site.sections.forms import (
     VOLUME_DATA,
     ConfigSection,
     Duration,
+    Items,
     Name,
     empty_if_blank,
 )
@@ -88,7 +89,7 @@ def _reject_duplicate_systems(entries: tuple[Storage, ...]) -> tuple[Storage, ..
     return entries
 
 
-StorageList = Annotated[tuple[Storage, ...], Field(strict=False), AfterValidator(_reject_duplicate_systems)]
+StorageList = Annotated[Items[Storage], Field(strict=False), AfterValidator(_reject_duplicate_systems)]
 ClusterStorageList = Annotated[
     StorageList, BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Storage, ...] | None)
 ]
@@ -135,7 +136,7 @@ def _reject_duplicate_volumes(entries: tuple[Volumes, ...]) -> tuple[Volumes, ..
 
 
 VolumesList = Annotated[
-    tuple[Volumes, ...],
+    Items[Volumes],
     Field(strict=False),
     AfterValidator(_reject_duplicate_volumes),
     BeforeValidator(empty_if_blank, json_schema_input_type=tuple[Volumes, ...] | None),

@@ -30,11 +30,15 @@ Soak = Annotated[Duration, AfterValidator(_validate_soak)]
 
 
 class PoolApproval(ConfigSection):
+    """The points in one pool at which a run waits for a person."""
+
     after_first_machine: bool | None = None
     """Wait for a person's approval after the first machine of a pool has been replaced with the new spec."""
 
 
 class Approval(PoolApproval):
+    """The points at which a run waits for a person."""
+
     before_workers: bool | None = None
     """Wait for a person's approval before each run replaces its first worker."""
 

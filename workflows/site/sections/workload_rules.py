@@ -7,7 +7,7 @@ from typing import Annotated
 from pydantic import AfterValidator, Field
 
 from guards.shared.workload_access import AccessRule
-from workflows.site.sections.forms import OBJECT_NAME, RESOURCE_NAME, ConfigSection, Name
+from workflows.site.sections.forms import OBJECT_NAME, RESOURCE_NAME, ConfigSection, Items, Name
 
 _KUBECONFIG_ADVICE = "If the hook needs that, mount a kubeconfig of your own"
 _CREDENTIAL_RESOURCE = re.compile(r"secrets?|token(s|requests?|reviews?)?")
@@ -72,17 +72,18 @@ class WorkloadRule(ConfigSection):
     refused.
     """
 
-    api_groups: Annotated[tuple[_ApiGroup, ...], Field(strict=False), AfterValidator(_reject_empty)]
+    api_groups: Annotated[Items[_ApiGroup], Field(strict=False), AfterValidator(_reject_empty)]
     """API groups, with `""` for the core group."""
-    resources: Annotated[tuple[_Resource, ...], Field(strict=False), AfterValidator(_reject_empty)]
+    resources: Annotated[Items[_Resource], Field(strict=False), AfterValidator(_reject_empty)]
     """Plural resource names, such as `pods` or `deployments/scale`."""
-    verbs: Annotated[tuple[_Verb, ...], Field(strict=False), AfterValidator(_reject_empty)]
+    verbs: Annotated[Items[_Verb], Field(strict=False), AfterValidator(_reject_empty)]
     """Verbs, such as `get` or `patch`."""
-    resource_names: tuple[_ObjectName, ...] = Field(default=(), strict=False)
+    resource_names: Items[_ObjectName] = Field(default=(), strict=False)
     """Names of the only objects that the rule applies to."""
     namespace: Name | None = None
     """The only namespace that the rule applies to. If omitted, it applies to the whole cluster."""
 
     def grants(self) -> Iterator[AccessRule]:
+        resources, verbs, names = tuple(self.resources), tuple(self.verbs), tuple(self.resource_names)
         for group in self.api_groups:
-            yield AccessRule(group, self.resources, self.verbs, self.namespace or "", self.resource_names)
+            yield AccessRule(group, resources, verbs, self.namespace or "", names)
