@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from workflows.library.drill import DrillResult, drill
     from workflows.library.hook_runs import HookResult, run_hook
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template, step
-    from workflows.library.own_workflows import mutex, pod_settings, rollout
+    from workflows.library.own_workflows import guard_settings, mutex, pod_settings, rollout
     from workflows.library.runs import (
         MaybeSubmitted,
         Run,
@@ -116,6 +116,7 @@ __all__ = [
     "drill",
     "evaluate_check",
     "export",
+    "guard_settings",
     "hera_backstop",
     "hera_workflow",
     "hera_workflow_template",
@@ -187,6 +188,7 @@ _DEFINITIONS = {
     "drill": ("workflows.library.drill", "drill"),
     "evaluate_check": ("workflows.library.simulation.checks", "evaluate_check"),
     "export": ("workflows.exporter.files", "export"),
+    "guard_settings": ("workflows.library.own_workflows", "guard_settings"),
     "hera_backstop": ("workflows.library.objects", "hera_backstop"),
     "hera_workflow": ("workflows.library.objects", "hera_workflow"),
     "hera_workflow_template": ("workflows.library.objects", "hera_workflow_template"),

@@ -5,10 +5,15 @@ Error messages never quote a credential. They name its `origin` instead, such as
 
 import base64
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 
 from guards.checks.outcome import UnusableCredential
+from guards.kube.access import SECRET
 from guards.kube.api.endpoint import validate_authorization
+from guards.kube.errors import NotFound
+from guards.kube.fields import get_dict
+from guards.kube.ports import ManagementCluster, Object
 
 SecretReader = Callable[[str, str], bytes | None]
 """A function that returns the value for a Secret name and key, or None if either is missing.
@@ -27,6 +32,22 @@ def mounted_secret_reader(folder: Path) -> SecretReader:
             return None
         except OSError as error:
             raise UnusableCredential(f"key {key} of Secret {secret} cannot be read: {error.strerror}") from error
+
+    return read
+
+
+def make_secret_reader(cluster: ManagementCluster, run_namespace: str) -> SecretReader:
+    """Return a function that reads a Secret's key from the API server. A step's pod reads mounted files instead."""
+
+    @cache
+    def read_data(secret: str) -> Object:
+        try:
+            return get_dict(cluster.get(SECRET, run_namespace, secret), "data")
+        except NotFound:
+            return {}
+
+    def read(secret: str, key: str) -> bytes | None:
+        return base64.b64decode(read_data(secret).get(key) or "") or None
 
     return read
 

@@ -16,7 +16,7 @@ from guards.checks.outcome import (
 )
 from guards.checks.session import WorkloadCluster, timed_session
 from guards.kube.api.endpoint import Connection
-from guards.kube.errors import KubeError
+from guards.kube.errors import Forbidden, KubeError
 from guards.shared.check_specs import Check, LinstorCheck, ObjectCheck, PrometheusCheck
 from guards.shared.messages.text import printable
 
@@ -49,9 +49,9 @@ class Evaluator:
             else:
                 outcome = self._evaluate_objects(source)
         except (UnusableCredential, ValueError) as error:
-            outcome = CheckOutcome(CheckState.FAILING, str(error))
+            outcome = CheckOutcome(CheckState.FAILING, str(error), lacks_access=isinstance(error, UnusableCredential))
         except (CelMissing, KubeError, OSError) as error:
-            outcome = CheckOutcome(CheckState.UNKNOWN, str(error))
+            outcome = CheckOutcome(CheckState.UNKNOWN, str(error), lacks_access=isinstance(error, Forbidden))
         return replace(outcome, message=printable(outcome.message, MAX_OUTCOME_LENGTH))
 
     def _evaluate_linstor(self, source: LinstorCheck) -> CheckOutcome:

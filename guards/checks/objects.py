@@ -95,5 +95,5 @@ def _outcome_without_objects(check: ObjectCheck, client: ObjectReader, namespace
         return CheckOutcome(CheckState.FAILING, cause)
     except Forbidden as error:
         cause = f"{message}, but allowEmpty needs get on Namespace {check.namespace}: {error}"
-        return CheckOutcome(CheckState.UNKNOWN, cause)
+        return CheckOutcome(CheckState.UNKNOWN, cause, lacks_access=True)
     return CheckOutcome(CheckState.PASSING, message)

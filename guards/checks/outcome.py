@@ -1,6 +1,6 @@
 """The result of evaluating a check once, and the limits of one evaluation."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 
 from guards.kube.api.transport import Limits
@@ -18,6 +18,7 @@ CHECK_LIMITS = Limits(
     objects_per_page=50,
     max_page_bytes=MAX_RESPONSE_BYTES,
 )
+MAX_PARALLEL_CHECKS = 16  # outside a run, which has a thread for each
 MAX_OUTCOME_LENGTH = 400  # of an outcome's message, in characters
 MAX_NAMED_FAILURES = 3  # the failing objects or series that a message names
 
@@ -34,6 +35,8 @@ class CheckState(StrEnum):
 class CheckOutcome:
     state: CheckState
     message: str  # the observed value, or the error message
+    lacks_access: bool = field(default=False, compare=False)
+    """Whether a credential or a permission is missing or was rejected, which waiting does not change."""
 
 
 class UnusableCredential(Exception):

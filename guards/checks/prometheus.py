@@ -120,9 +120,10 @@ def evaluate_response(response: Response, url: str) -> CheckOutcome:
         pass  # the body has another shape, which is reported below
 
     message = f"{url}: HTTP {response.status}, not a Prometheus query result"
-    if response.status in (401, 403):
+    is_denied = response.status in (401, 403)
+    if is_denied:
         message += ". Next: check the keys secret and tenant"
-    return CheckOutcome(CheckState.UNKNOWN, message)
+    return CheckOutcome(CheckState.UNKNOWN, message, lacks_access=is_denied)
 
 
 def _find_incomplete_marker(body: dict[str, Any], headers: Mapping[str, str]) -> str | None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from guards.core import model
 from guards.core.poll import is_ready
@@ -21,6 +21,7 @@ from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, TALOS
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import IN_CLUSTER, connect
+from guards.kube.api.endpoint import Connection
 from guards.kube.api.permissions import missing_permissions
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi.clusters import parse_cluster
@@ -43,6 +44,13 @@ from guards.shared.site_values import read_site_values
 
 Opener = Callable[[], AbstractContextManager[tuple[ManagementCluster, Clock]]]
 """A function that opens a management cluster and its clock for one call."""
+
+
+class _LiveSource(NamedTuple):
+    """Where the health checks of a live cluster find their objects and their Secrets."""
+
+    connection: Connection
+    run_namespace: str
 
 
 @dataclass(frozen=True)
@@ -74,8 +82,9 @@ class Machine:
 class Cluster:
     """A Cluster API cluster that can only be read. Get one from `Cluster.connect` or `Cluster.from_objects`."""
 
-    def __init__(self, opener: Opener, values: Mapping[str, str]) -> None:
+    def __init__(self, opener: Opener, values: Mapping[str, str], live: "_LiveSource | None" = None) -> None:
         self._open = opener
+        self._live = live
         self._run_parameters = dict(values)
 
     def __repr__(self) -> str:
@@ -118,7 +127,8 @@ class Cluster:
 
         with as_guard_errors(), opener() as (api, _):
             template_namespace = workflow_namespace or pod_namespace or ARGO_NAMESPACE
-            return cls(opener, _read_live_settings(api, cluster, template_namespace))
+            settings = _read_live_settings(api, cluster, template_namespace)
+            return cls(opener, settings, _LiveSource(connection, template_namespace))
 
     @classmethod
     def from_objects(
@@ -266,8 +276,19 @@ def _find_cluster_namespace(name: str, template: Object | None) -> str:
 
 def _read_template_parameters(api: ManagementCluster, template: Object, namespace: str, name: str) -> dict[str, str]:
     """Return the parameters that a run of the installed WorkflowTemplate would have."""
-    read_config_map = config_map_reader(api, get_str(template, "metadata", "namespace"))
-    values = read_installed_parameters(template, namespace, name, read_config_map)
+    template_namespace = get_str(template, "metadata", "namespace")
+
+    def require_config_map(config_map: str) -> Object:
+        # The template's fallback has neither the cluster's gate nor its checks, so the guards would pass too easily.
+        if found := config_map_reader(api, template_namespace)(config_map):
+            return found
+        raise GuardError(
+            f"the settings of Cluster {namespace}/{name} are unknown: there is no ConfigMap {config_map} in namespace "
+            f"{template_namespace}. Next: list the cluster in rollout.yaml, and run capi-rollout install",
+            Exit.CONTRACT,
+        )
+
+    values = read_installed_parameters(template, namespace, name, require_config_map)
 
     # A template of a later release may have parameters that this one does not know.
     known_keys = [parameter.name for parameter in KNOBS if parameter.name != "siteValues"]

@@ -4,32 +4,38 @@ With these *guards*, a user's own program can ask whether a cluster is healthy. 
 as a run, and applies the same rules, but neither takes the Lease nor writes anything.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from typing import TYPE_CHECKING
 
 from guards.core import verdict
 from guards.core.poll import Poll
+from guards.core.readings import CHECK_INTERVAL
 from guards.core.rollout import moment
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
+from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.flags import read_parameters
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Unreachable
 from guards.kube.lease.lock import LeaseLock
-from guards.kube.ports import Clock
+from guards.kube.ports import Clock, ManagementCluster
 from guards.library.arguments import RunParameters, ScopeName, Unchecked
 from guards.library.cluster import Cluster, as_guard_errors, build_observer
 from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
 from guards.parameters import Parameters, format_parameters
 from guards.probes.prober import Prober
-from guards.shared.check_specs import decode_checks
+from guards.shared.check_specs import Check, decode_checks
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.messages.text import short_repr
 from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, parse_probes
+
+if TYPE_CHECKING:
+    from guards.library.checks import CheckReader
 
 _POLL_INTERVAL = timedelta(seconds=10)
 
@@ -51,7 +57,7 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
         poll = reader.poll()
         lease_state, why_locked = reader.lease.read_without_acquiring()
     result = moment.preflight_now(poll, lease_state, why_locked)
-    return to_public_result(result, _list_run_only_checks(poll.parameters))
+    return to_public_result(result, _list_run_only_checks(poll.parameters, decode_checks(poll.parameters.checks)))
 
 
 def within_budget(
@@ -86,10 +92,12 @@ def within_budget(
 def wait_until_settled(
     cluster: Cluster, *, scope: ScopeName | Unchecked = "all", timeout: str | float | timedelta = "1h"
 ) -> Result:
-    """Block until every machine is up to date and has been available for 30 s, and no replacement is open.
+    """Block until the machines have settled, and the cluster's checks and `storage` entries pass.
 
-    A rollout that the gate holds is not settled. After the timeout, the result has exit code 4 and names what is
-    missing. A recorded cluster is judged once.
+    Every machine must be up to date and have been available for 30 s, and no replacement may be open. A rollout that
+    the gate holds is not settled. From then on, each check of the scope must pass for its `stableFor`, so allow more
+    time than that. After the timeout, the result has exit code 4 and names what is missing. A recorded cluster is
+    judged once, and raises an error if its settings have a check.
 
     Args:
         cluster: The cluster to read.
@@ -98,19 +106,21 @@ def wait_until_settled(
 
     Raises:
         GuardError: An argument is invalid, or the cluster cannot be read. An unreachable server is tried until the end.
+            If a check lacks a Secret or a permission, it is raised at once, with exit code 77.
     """
     limit = _parse_timeout(timeout)
     with _open_reader(cluster, {"scope": scope}) as reader:
         if isinstance(reader.clock, Recording):
             limit = timedelta(0)  # a recording never changes, so one poll is enough
-        result = _poll_until_settled(reader, limit)
-    return to_public_result(result, _list_run_only_checks(reader.observer.parameters))
+        result = _poll_until_settled(reader, _open_checks(cluster, reader), limit)
+    return to_public_result(result, _list_run_only_checks(reader.observer.parameters, checks=()))
 
 
 @dataclass
 class _Reader:
     """Polls a cluster, and keeps a run's state between polls in memory only."""
 
+    api: ManagementCluster
     observer: Observer
     lease: LeaseLock
     prober: Prober | None
@@ -141,7 +151,7 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         prober = None
         if parameters.enforce and Probe.REFERENCES in parse_probes(parameters.preconditions):
             prober = Prober(api, parameters, [Probe.REFERENCES])
-        yield _Reader(build_observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
+        yield _Reader(api, build_observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
 
 def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) -> dict[str, str]:
@@ -155,19 +165,40 @@ def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) ->
     return overrides
 
 
-def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
+def _open_checks(cluster: Cluster, reader: _Reader) -> "CheckReader | None":
+    """Return the reader of the cluster's checks, or None if it has none. Raise GuardError if it is not live."""
+    parameters = reader.observer.parameters
+    checks = decode_checks(parameters.checks)
+    if not checks:
+        return None
+    if cluster._live is None:
+        names = join_truncated(f"check {check}" for check in checks)
+        raise GuardError(f"cannot evaluate {names} in a recorded cluster. Next: use Cluster.connect")
+    from guards.library.checks import CheckReader  # only a cluster with checks needs CEL and YAML
+
+    return CheckReader(reader.api, reader.clock, parameters, *cluster._live)
+
+
+def _poll_until_settled(reader: _Reader, checks: "CheckReader | None", limit: timedelta) -> verdict.Result:
     """Poll until the cluster is settled or `limit` has passed. An outage is raised only if it affects the last poll."""
     started_at = reader.clock.now()
+    settled_since = None  # of the machines, on the API server's clock
     while True:
         is_last_poll = reader.clock.now() - started_at >= limit
+        readings = checks.read() if checks else {}
         try:
             poll = reader.poll()
             lease_state, _ = reader.lease.read_without_acquiring()
         except Unreachable:
             if is_last_poll:
                 raise
+            settled_since = None
         else:
             findings = moment.unsettled_findings(poll, lease_state)
+            settled_since = None if findings else settled_since or poll.snapshot.server_time
+            if checks:
+                checks.require_access(moment.checks_in_scope(poll))
+                findings += moment.check_findings(poll, readings, settled_since)
             if not findings:
                 return verdict.Result(Exit.DONE, moment.describe_settled(poll))
             if is_last_poll:
@@ -177,7 +208,7 @@ def _poll_until_settled(reader: _Reader, limit: timedelta) -> verdict.Result:
                 return verdict.Result.failed(Exit.TIMED_OUT, *findings, label=label)
 
         time_left = limit - (reader.clock.now() - started_at)
-        delay = max(timedelta(0), min(_POLL_INTERVAL, time_left))
+        delay = max(timedelta(0), min(CHECK_INTERVAL if checks else _POLL_INTERVAL, time_left))
         reader.clock.wait(delay.total_seconds())
 
 
@@ -199,15 +230,15 @@ def _parse_timeout(timeout: object) -> timedelta:
     raise GuardError(f'timeout is {short_repr(timeout)}, expected a duration such as "45m", seconds or a timedelta')
 
 
-def _list_run_only_checks(parameters: Parameters) -> tuple[str, ...]:
-    """Return the names of what only a run can evaluate, because it needs Secrets, the network or the right to write."""
+def _list_run_only_checks(parameters: Parameters, checks: Iterable[Check]) -> tuple[str, ...]:
+    """Return the names of what a run evaluates and the guard did not: these checks, and what needs a run's access."""
     if not parameters.enforce:
         return ()
-    checks = dict.fromkeys(f"check {check.name}" for check in decode_checks(parameters.checks))  # without duplicates
+    check_names = dict.fromkeys(f"check {check.name}" for check in checks)  # without duplicates
     enabled_probes = parse_probes(parameters.preconditions)
     probes = [f"precondition {probe}" for probe in enabled_probes if probe is not Probe.REFERENCES]
     if parameters.compares_workloads:
         probes.append(f"precondition {WORKLOADS_ENTRY}")
     if parameters.tests_nodes:
         probes.append(f"precondition {NODE_TEST_ENTRY}")
-    return ("admission policy", "heartbeats", *checks, *probes)
+    return ("admission policy", "heartbeats", *check_names, *probes)

@@ -68,7 +68,7 @@ class Result:
     decision: DecisionName = ""
     """From `preflight` only: `roll`, `converged`, `scaling`, `bootstrapping`, `unhealthy` or `refused`."""
     not_checked: tuple[str, ...] = ()
-    """What only a run evaluates for this cluster, such as `check ceph`. The result says nothing about these."""
+    """What a run evaluates for this cluster and the guard did not, such as `heartbeats`."""
 
     def __bool__(self) -> bool:
         return self.exit_code == Exit.DONE

@@ -10,8 +10,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-from guards.checks.credentials import SecretReader
-from guards.checks.outcome import UnusableCredential
+from guards.checks.credentials import SecretReader, make_secret_reader
+from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
 from guards.checks.session import require_read_only
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, Unauthenticated
@@ -20,7 +20,6 @@ from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, 
 from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
 from workflows.connect.proof import find_missing_permissions
 from workflows.connect.workload import open_kubeconfig_client
-from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
 from workflows.terminal.problem import CommandError
 

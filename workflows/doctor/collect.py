@@ -14,8 +14,8 @@ from dataclasses import replace
 from functools import partial
 from typing import ParamSpec, TypeVar
 
-from guards.checks.credentials import SecretReader
-from guards.checks.outcome import UnusableCredential
+from guards.checks.credentials import SecretReader, make_secret_reader
+from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.permits import Gate
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
@@ -36,7 +36,7 @@ from workflows.doctor.dependencies import claims_of, config_maps_of, select_depe
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORAGE_CLASS, ObjectKey
 from workflows.doctor.node_tests import survey_node_tests
-from workflows.live.checks import MAX_PARALLEL_CHECKS, CheckEvaluation, evaluate_checks_once, make_secret_reader
+from workflows.live.checks import CheckEvaluation, evaluate_checks_once
 from workflows.live.gate import Liveness, PolicyTestResult, check_policy
 from workflows.manifests import rbac
 from workflows.manifests.admission import protection

@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 
-from guards.checks.outcome import UnusableCredential
+from guards.checks.credentials import make_secret_reader
+from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
@@ -17,7 +18,6 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECO
 from guards.storage.volumes import NODE
 from guards.workloads.node_tests import NodeTestReader, Outcomes
 from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader, read_node_state
-from workflows.live.checks import MAX_PARALLEL_CHECKS, make_secret_reader
 from workflows.site import Cluster, Site
 
 MAX_NODES = 20  # each costs six requests

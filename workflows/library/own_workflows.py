@@ -27,9 +27,10 @@ from guards.flags import find_cluster, read_parameters
 from guards.library.arguments import RunParameters
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.text import short_repr
-from guards.shared.naming import INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
+from guards.shared.naming import GUARDS_ACCOUNT, INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
 from workflows.library.runs import RunError, parameters_as_text, translate_errors
 from workflows.manifests.argo import steps, submit_step
+from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 from workflows.site import Site
 from workflows.site.model import as_site
 from workflows.site.sections.clusters import Cluster
@@ -136,6 +137,35 @@ def pod_settings(site: Site | str | os.PathLike[str]) -> dict[str, Any]:
     with translate_errors():
         settings = steps.shared_pod_settings(as_site(site))
     return {name: value for name, value in settings.items() if value is not None}
+
+
+def guard_settings(site: Site | str | os.PathLike[str]) -> dict[str, Any]:
+    """Return the keyword arguments of Hera's `script` for a step that calls `guards`.
+
+    They hold the step image, the ServiceAccount `capi-rollout-guards`, restricted security contexts, a `/tmp` of 16 MiB
+    in memory, and the mounts of the Secrets that the checks and `storage` entries of all clusters need.
+
+    Args:
+        site: The configuration, or the path of its file. It must list `guards` under `serviceAccounts`.
+
+    Raises:
+        RunError: The configuration is invalid, or does not export the ServiceAccount.
+    """
+    with translate_errors():
+        site = as_site(site)
+    if "guards" not in site.service_accounts:
+        raise RunError(
+            f"the step needs the ServiceAccount {GUARDS_ACCOUNT}. Next: add `serviceAccounts: [guards]` "
+            "to the config file, then capi-rollout install"
+        )
+    return {
+        "image": site.image.reference,
+        "image_pull_policy": "IfNotPresent",
+        "service_account_name": GUARDS_ACCOUNT,
+        "volumes": steps.guard_volumes(site),
+        "security_context": models.SecurityContext.model_validate(restricted_container_context()),
+        "pod_security_context": models.PodSecurityContext.model_validate(restricted_pod_context()),
+    }
 
 
 def _require_enforced_namespace(site: Site, expression: str) -> None:

@@ -7,6 +7,7 @@ condition does. A cluster is connected once the `connect` command has stored a k
 from dataclasses import dataclass
 from datetime import datetime
 
+from guards.checks.credentials import make_secret_reader
 from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
 from guards.checks.outcome import MAX_OUTCOME_LENGTH
 from guards.checks.session import WorkloadCluster
@@ -18,7 +19,6 @@ from guards.kube.fields import get_dict
 from guards.kube.ports import ManagementCluster
 from guards.shared.messages.text import printable
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
-from workflows.live.checks import make_secret_reader
 
 
 @dataclass

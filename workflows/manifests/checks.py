@@ -32,11 +32,14 @@ CLUSTER_WIDE = ""
 _LIST = ("list",)
 
 
+def check_secret_names(site: Site) -> list[str]:
+    """Return the names of the Secrets that the health checks use, including those of `storage` entries."""
+    return sorted({check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret})
+
+
 def required_secret_names(site: Site, *, include_checks: bool = True) -> list[str]:
     """Return the names of the Secrets that the preconditions use, and with `include_checks` the health checks."""
-    names: set[str] = set()
-    if include_checks:
-        names.update(check.source.secret for _, check in _checks_with_namespace(site) if check.source.secret)
+    names = set(check_secret_names(site) if include_checks else ())
 
     reads_every_cluster = site.preconditions.local_volumes or site.preconditions.workloads
     if any(reads_every_cluster or cluster_storage_entries(site, cluster) for cluster in site.enforced):

@@ -120,8 +120,9 @@ def list_bound_roles(site: Site) -> Iterator[BoundRole]:
         yield BoundRole(STORAGE_ACCOUNT, site.argo.namespace, STORAGE_STEP_RULES, (STORAGE_ACCOUNT,))
 
     reader_accounts = (*step_accounts, DRILL_ACCOUNT)
+    check_accounts = (*reader_accounts, GUARDS_ACCOUNT) if "guards" in site.service_accounts else reader_accounts
     for namespace, rules in checks.check_rules_by_namespace(site).items():
-        yield BoundRole(checks.CHECKS_ROLE, namespace, rules, service_account_names=reader_accounts)
+        yield BoundRole(checks.CHECKS_ROLE, namespace, rules, service_account_names=check_accounts)
     for namespace, rules in checks.precondition_rules_by_namespace(site).items():
         yield BoundRole(checks.PRECONDITIONS_ROLE, namespace, rules, service_account_names=reader_accounts)
 

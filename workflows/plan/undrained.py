@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.rollout.tracking.completion import is_outdated
@@ -20,7 +21,6 @@ from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
 from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE, POD
-from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level
 from workflows.plan.preview import RunPreview
 

@@ -8,7 +8,9 @@ cluster *settled*, with nothing left to roll out or wait for (`unsettled_finding
 for outages of the workload API (docs/rules.md).
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
+from datetime import datetime
 
 from guards.core.checkpoint import with_history
 from guards.core.explain.remedies import suggest_remedies
@@ -16,8 +18,11 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
+from guards.core.readings import CheckReading
 from guards.core.rollout.messages.log_lines import describe_budgets
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
@@ -31,6 +36,7 @@ from guards.core.verdict import Decision, Finding, Result, prepend_remedies
 from guards.core.wording import join_machine_names, join_truncated
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.check_specs import Check
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import new_run_remedy, safe_remedy
 
@@ -149,6 +155,21 @@ def unsettled_findings(poll: Poll, lease_state: LeaseState) -> list[Finding]:
 
     poll = replace(poll, run_state=with_history(poll.run_state, lease_state))
     return [_work_in_progress_finding(poll)]
+
+
+def checks_in_scope(poll: Poll) -> list[Check]:
+    """Return the health checks of the cluster, of its `storage` entries and of the pools in scope."""
+    return checks_for_pools(poll, [pool_key_of(pool) for pool in poll.pools])
+
+
+def check_findings(poll: Poll, readings: Mapping[Check, CheckReading], since: datetime | None) -> list[Finding]:
+    """Return a finding for each check that has not passed for its `stableFor`.
+
+    `since` is when the machines settled. A pass from before that may describe a machine that has left meanwhile.
+    """
+    poll = replace(poll, snapshot=replace(poll.snapshot, check_readings=readings))
+    waits = (find_check_wait(poll, check, since, occasion="") for check in checks_in_scope(poll))
+    return [Finding(wait.rule, wait.text) for wait in waits if wait]
 
 
 def _work_in_progress_finding(poll: Poll) -> Finding:

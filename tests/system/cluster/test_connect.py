@@ -16,6 +16,7 @@ import yaml
 from typer.testing import CliRunner
 
 from ci.cluster.settings import BIN
+from guards.checks.credentials import make_secret_reader
 from guards.checks.session import WorkloadCluster
 from guards.kube.access import CAPI_GROUP, LEASE, SECRET
 from guards.kube.api.client import Client
@@ -34,7 +35,6 @@ from workflows.cli import app
 from workflows.connect.accounts import READER_ACCOUNT, required_accounts
 from workflows.connect.objects import ACCESS_LABEL
 from workflows.doctor.access import review_access
-from workflows.live.checks import make_secret_reader
 from workflows.manifests.node_test import program
 from workflows.site import load
 

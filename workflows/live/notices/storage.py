@@ -9,6 +9,7 @@ volume, a run asks a question: a finding whose remedies are the lines that the u
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.preconditions import is_outcome_waived, pools_to_replace
@@ -22,7 +23,6 @@ from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.storage import StorageEntry, parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import ReplicaShortage, copies_of
-from workflows.live.checks import make_secret_reader
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.situation import Situation
 

@@ -254,6 +254,11 @@ def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
     return volumes
 
 
+def guard_volumes(site: Site) -> list[EmptyDirVolume | SecretVolume]:
+    """Return the volumes with which a user's step evaluates the health checks."""
+    return [_build_tmp_volume(), *_secret_volumes("checks", SECRETS_FOLDER, checks.check_secret_names(site))]
+
+
 def backstop_volumes(
     url_secrets: Iterable[str], kubeconfig_secrets: Iterable[str], talos_secrets: Iterable[str]
 ) -> list[EmptyDirVolume | SecretVolume]:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from guards.checks.credentials import make_secret_reader
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
@@ -19,7 +20,6 @@ from tests.support.plan.live import Live
 from tests.system.cluster.test_connect import create, kubectl
 from tests.system.cluster.test_install_steps import IMAGE, crd, serve
 from tests.system.cluster.test_install_steps import lab as lab
-from workflows.live.checks import make_secret_reader
 
 pytestmark = pytest.mark.cluster("tools")
 

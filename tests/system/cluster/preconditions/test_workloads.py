@@ -8,6 +8,7 @@ from contextlib import closing
 
 import pytest
 
+from guards.checks.credentials import make_secret_reader
 from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
@@ -21,7 +22,6 @@ from tests.support.workloads import DRIVER, WithWorkloads, node, pod
 from tests.system.cluster.test_connect import create, item, kubectl
 from tests.system.cluster.test_install_steps import IMAGE, crd, serve
 from tests.system.cluster.test_install_steps import lab as lab
-from workflows.live.checks import make_secret_reader
 
 pytestmark = pytest.mark.cluster("tools")
 
