@@ -117,6 +117,14 @@ replacement:
     available, its hooks, soak time and checks have passed, and any [baseline](workloads.md) works again. Meanwhile it can hold the next machine.
   do: Wait if a run is active. Otherwise submit one, unless the message says that none is needed. **Closing a replacement with `gate skip`
     can let the next machine go before the data is rebuilt.**
+replace:
+  means: '`submit --replace` cannot replace this machine safely, for example because Cluster API would create no successor. Nothing is
+    deleted, and the run exits with code 3.'
+  do: Fix the cause that the message names, and repeat the command.
+go-ahead:
+  means: The `submit --replace` command was interrupted, or did not delete the Machine within a minute of the run's go-ahead. The machine
+    stays, and the run exits with code 3.
+  do: Repeat the command, and keep it running until it has deleted the Machine. If you do not, undo the work of any `beforeMachine` hooks.
 retry:
   means: A *retry* [replaces a faulty new machine again](troubleshooting.md#a-successor-is-ready-but-does-not-work). You ask for one with
     `--machine`, and it starts once all other machines are available. The run exits with code 3 if no commit has outdated that machine, or

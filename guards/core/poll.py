@@ -87,6 +87,12 @@ class Poll(Memoizing):
         is_configured = self.parameters.automatic_runs not in (AutomaticRuns.UNKNOWN, AutomaticRuns.NONE)
         return is_configured and not self.snapshot.control_plane_kind_error
 
+    @property
+    def is_repairing(self) -> bool:
+        """Return whether the run takes only machines that are down, and so tolerates others that were down already."""
+        named = self.run_state.named_machine
+        return self.parameters.repair or (named is not None and named.was_down)
+
     def is_stopped(self, pool: Pool) -> bool:
         """Return whether an earlier stop keeps this run from rolling out the pool."""
         return self.run_state.workflow.earlier_stop.holds(pool)
@@ -119,7 +125,7 @@ class Poll(Memoizing):
                 blocked_worker_pools.append(pool)
 
         are_others_finished = all(_is_finished(self.snapshot, pool) for pool in other_pools)
-        if are_others_finished:
+        if are_others_finished and not self.parameters.replace_machine:
             return tuple(pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool))
         return tuple(blocked_worker_pools)
 
@@ -218,8 +224,9 @@ def is_past_min_ready(machine: Machine) -> bool:
 
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine is up to date and so new that it may still be booting."""
-    return not machine.outdated_reasons and is_recently_created(machine, poll)
+    """Return whether the machine is meant to stay, and so new that it may still be booting."""
+    is_to_stay = not machine.outdated_reasons or bool(poll.parameters.replace_machine)
+    return is_to_stay and is_recently_created(machine, poll)
 
 
 def is_recently_created(machine: Machine, poll: Poll) -> bool:

@@ -107,7 +107,7 @@ class RolloutRequest:
     """The scope with which a person or the trigger began. An automatic run can have a smaller one."""
     spec_fingerprints: Annotated[SpecFingerprints, stored_as("specs")]
     is_repair: bool = False
-    """Whether it is a repair run or a retry."""
+    """Whether it is a repair run, a retry or a run with `--replace`."""
     outdated_count: Annotated[int, stored_as("outdated")] = 0
     """The number of outdated machines when it began."""
     no_progress_run_count: Annotated[int, stored_as("fruitless")] = 0

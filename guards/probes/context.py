@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome
-from guards.kube.access import MACHINE_DEPLOYMENT, Kind
+from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.templates import parse_machine_template, parse_reference
@@ -51,6 +51,8 @@ class ProbeContext:
     """A cache that all probes share for the lifetime of the process. Each probe gives its keys its own prefix."""
     evaluates_all_pools: bool = False  # as if every machine were to be replaced
     reads_configs: bool = True  # whether the caller's account may read TalosConfigs
+    old_set_names: Mapping[str, str] = field(default_factory=dict)
+    """By pool UID, the outdated MachineSet whose template the next machine gets instead of the pool's."""
     talos_installations: dict[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation that the `hosts` probe has identified on each host to reboot, by Machine name."""
     _evaluation_cache: dict[Hashable, Any] = field(default_factory=dict)
@@ -100,7 +102,15 @@ class ProbeContext:
         generation = get_int(resource, "metadata", "generation")
         if uid != pool.uid or generation != pool.generation:
             raise Conflict(f"{pool} has changed since the poll")
-        return resource
+        return self._with_old_template(resource, self.old_set_names[uid]) if uid in self.old_set_names else resource
+
+    def _with_old_template(self, deployment: Object, set_name: str) -> Object:
+        labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
+        machine_set = self.list_by_name(MACHINE_SET, self.namespace, labels).get(set_name)
+        if machine_set is None:
+            raise NotFound(f"MachineSet {set_name} no longer exists")
+        spec = get_dict(deployment, "spec") | {"template": get_dict(machine_set, "spec", "template")}
+        return deployment | {"spec": spec}
 
     def adapter_of(self, pool: Pool) -> Adapter:
         """Return the provider adapter that matches the kind and API version of this control-plane pool."""

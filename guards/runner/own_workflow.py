@@ -26,7 +26,7 @@ from guards.kube.argo.run_status import (
     is_suspended,
     not_running_reason,
 )
-from guards.kube.argo.stops import not_rolling_reason, takes_no_machine
+from guards.kube.argo.stops import is_unattended, not_rolling_reason, takes_no_machine
 from guards.kube.argo.unstarted import explain_unstarted_pods
 from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import ManagementCluster, Object
@@ -76,6 +76,7 @@ class OwnWorkflowReader:
             poll.run_state.workflow,
             is_suspended=is_suspended(workflow),
             is_stopping=self.was_asked_to_stop,
+            is_unattended=is_unattended(workflow, poll.parameters, poll.snapshot.server_time),
             rounds_status=rounds_status,
         )
         if state == poll.run_state.workflow:

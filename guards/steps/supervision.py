@@ -155,6 +155,8 @@ def remediation_disabled_reason(environment: Environment, parameters: Parameters
         return "maxRemediations is 0"
     if parameters.repair:
         return "a repair run removes only what it permits"
+    if parameters.replace_machine:
+        return "the run replaces only the named machine"
     if not parameters.workflow_uid or not parameters.node_name:
         return "it does not run in a pod of a Workflow"
     if environment.talos is None:

@@ -104,7 +104,7 @@ def _find_unused_permits(poll: Poll) -> Iterator[_UnusedPermit]:
     """Yield the allowed removals that have not started. One without a timestamp counts from the start of the run."""
     run_age = poll.now - poll.run_state.started_at
     for permit in usable_permits(poll):
-        if permit.revoked_at is not None:
+        if permit.revoked_at is not None or permit.go_ahead_of:
             continue
         if pool := find_pool_able_to_use(permit, poll.snapshot):
             allowed_for = timestamp_age(permit.granted_at, poll) if permit.granted_at else run_age
@@ -129,7 +129,7 @@ def _may_have_rejected_machine_set(poll: Poll) -> bool:
     new MachineSet until the permit is revoked.
     """
     for permit in gate_of(poll.snapshot).permits:
-        if not permit.revoked_at or timestamp_age(permit.revoked_at, poll) >= MAX_BACK_OFF:
+        if not permit.revoked_at or permit.go_ahead_of or timestamp_age(permit.revoked_at, poll) >= MAX_BACK_OFF:
             continue
         pool = find_pool_able_to_use(permit, poll.snapshot)
         if pool is None or not pool.machine_sets:

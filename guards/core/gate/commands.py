@@ -68,8 +68,16 @@ def submit_named_machines(poll: Poll) -> str:
         flags.append(f"--scope {parameters.scope}")
     if parameters.repair:
         flags.append("--repair")
+    if parameters.replace_machine:
+        flags.append(f"--replace {parameters.replace_machine}")
     flags += [f"--machine {name}" for name in parameters.repair_machines]
     return cli(poll, "submit", " ".join(flags))
+
+
+def submit_replacement(poll: Poll, machine_name: str, *, has_copy_elsewhere: bool = False) -> str:
+    """Return the command that replaces one machine. `has_copy_elsewhere` adds the word that a last copy needs."""
+    word = f" --machine {machine_name}" if has_copy_elsewhere else ""
+    return cli(poll, "submit", f"--replace {machine_name}{word}")
 
 
 def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
@@ -85,6 +93,8 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
 
     Set `acknowledge` to add `--acknowledge` even if this run was started without it.
     """
+    if parameters.replace_machine:  # any other run would roll out a pending commit
+        return f"--replace {parameters.replace_machine}"
     flags = []
     if scope:
         flags += [f"--scope {scope}"]
@@ -101,7 +111,7 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
 def scope_of_ordinary_run(command: str) -> Scope | None:
     """Return the scope of a `submit` command from this module. None for a repair, a retry or any other command."""
     words = command.split()
-    if words[:2] != ["capi-rollout", "submit"] or "--repair" in words or "--machine" in words:
+    if words[:2] != ["capi-rollout", "submit"] or not {"--repair", "--machine", "--replace"}.isdisjoint(words):
         return None
     return Scope(words[words.index("--scope") + 1]) if "--scope" in words else Scope.ALL
 

@@ -42,7 +42,7 @@ def count_removed_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[Per
 
 def names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
-    if pool.scope is Scope.CONTROL_PLANE:
+    if pool.scope is Scope.CONTROL_PLANE or permit.go_ahead_of:
         available = [machine for machine in snapshot.machines_in_pool(pool) if is_available(machine)]
         return [machine.name for machine in available if is_permit_for(permit, machine)]
 
@@ -131,6 +131,7 @@ def _count_remaining_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[
         available = [machine for machine in snapshot.machines_in_pool(pool) if is_available(machine)]
         return sum(not has_permit(machine, permits) for machine in available)
 
+    go_aheads = [permit for permit in permits if permit.go_ahead_of]
     count = 0
     for machine_set in pool.machine_sets:
         replicas = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
@@ -141,7 +142,7 @@ def _count_remaining_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[
         # Among machines of the same rank, assume that those that are available go first.
         machines = _machines_in_set(snapshot, pool, machine_set.uid)
         machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), is_available(machine)))
-        count += sum(is_available(machine) for machine in machines[:replicas])
+        count += sum(is_available(machine) and not has_permit(machine, go_aheads) for machine in machines[:replicas])
     return count
 
 

@@ -276,7 +276,7 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         scope=parameters.scope,
         requested_scope=requested_scope,
         spec_fingerprints=fingerprint_specs(snapshot),
-        is_repair=parameters.repair or bool(parameters.repair_machines),
+        is_repair=parameters.repair or bool(parameters.repair_machines or parameters.replace_machine),
         outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
         changes_control_plane=changes_control_plane,

@@ -11,6 +11,7 @@ of the pools.
 from datetime import datetime, timedelta
 
 from guards.core.explain.remedies import suggest_remedies
+from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.machines.accounting import is_gate_open, usable_permits
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
@@ -41,12 +42,14 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
 
     Preflight waits only if the sole problem is a machine state that may be temporary, such as a scale-up in progress.
     """
+    if replace_refusals(poll):
+        return None
     at_rest = poll.snapshot.cluster.control_plane_initialized and has_nothing_to_do(poll) and not poll.parameters.repair
     if _has_lasting_refusal(poll, lease_state, at_rest=at_rest):
         return None
     if status_finding := _wait_for_status(poll):
         return status_finding
-    if poll.parameters.repair:
+    if poll.is_repairing:
         return None  # a repair run expects machines to be down, so it does not wait for them
 
     down_machines = [machine for machine in exclude_deleting(poll.machines) if counts_as_down(machine, poll)]

@@ -10,10 +10,11 @@ from guards.core.request_record import RequestRecord, is_request_of_run, predate
 from guards.kube.argo.nodes import iter_template_nodes, nodes_by_id
 from guards.kube.argo.run_status import not_running_reason, stops_after_machine
 from guards.kube.argo.step_results import read_steps
+from guards.kube.errors import Malformed
 from guards.kube.fields import creation_time, field_changed_at, get_label, get_str, get_time
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.shared.naming import SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
+from guards.shared.naming import ATTENDED_UNTIL, SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
 
 RESUBMITTED_LABEL = "workflows.argoproj.io/resubmitted-from-workflow"
 _START_DELAY = timedelta(seconds=5)
@@ -97,6 +98,17 @@ def takes_no_machine(workflow: Object, record: RequestRecord) -> bool:
     if stops_after_machine(workflow) or is_retried(workflow, record) or _has_outlived_its_preflight(workflow):
         return True
     return record.stopped_at is not None and predates_stop(record, creation_time(workflow))
+
+
+def is_unattended(workflow: Object, parameters: Parameters, server_now: datetime) -> bool:
+    """Return whether the run has `--replace`, and no command promises to wait for its go-ahead."""
+    if not parameters.replace_machine:
+        return False
+    try:
+        attended_until = get_time(workflow, "metadata", "annotations", ATTENDED_UNTIL)
+    except Malformed:
+        return True
+    return attended_until is None or attended_until <= server_now
 
 
 def not_rolling_reason(workflow: Object, record: RequestRecord, parameters: Parameters, step: str) -> str | None:

@@ -35,7 +35,7 @@ RuleId = Literal[
     "soak", "check", "workload", "baseline", "heartbeat", "downtime", "recovery", "hook", "approval", "back-off",
     "unused-permit", "delete-machine", "manual-delete", "override", "unpermitted", "gate", "new-run",
     "certificates", "no-window", "cycle", "deadlock", "repair", "repair-after", "retry", "scale-down", "freed-host",
-    "invariant",
+    "invariant", "replace", "go-ahead",
     # PRECONDITION_RULES
     "minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config", "removed-flag", "missing-template",
     "missing-secret", "host-match", "host-power", "host-contention", "host-provider", "missing-image",
@@ -300,6 +300,8 @@ GATE_RULES = {
         is_warning=True,
     ),
     "repair-after": RuleTraits(),  # the machine may only be rebooting
+    "replace": RuleTraits(ends_run=True, headline="The named machine cannot be replaced"),
+    "go-ahead": RuleTraits(ends_run=True, headline="Nobody has deleted the named machine"),
     "retry": RuleTraits(headline="The named successor cannot be replaced next"),
     "scale-down": RuleTraits(
         ends_run=True,

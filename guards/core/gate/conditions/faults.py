@@ -187,7 +187,9 @@ def _blamed_by(poll: Poll, record: Replacement) -> set[str]:
 def pools_awaiting_a_person(poll: Poll) -> list[Pool]:
     """Return the pools whose next machine a fault holds in this run, and would not in a new run of a person."""
     baseline = rollout_baseline(poll)
-    if baseline is None or not baseline.released_names or poll.parameters.repair or not has_fault(poll, baseline):
+    if poll.parameters.repair or poll.parameters.replace_machine:
+        return []
+    if baseline is None or not baseline.released_names or not has_fault(poll, baseline):
         return []
     blamed = [machine for machine in poll.snapshot.machines if machine.name in blamed_names(poll)]
     if not all(machine.outdated_reasons for machine in blamed):

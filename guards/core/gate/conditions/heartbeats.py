@@ -56,7 +56,7 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
 
     A repair run has none, because its success does not mean that the whole cluster is healthy.
     """
-    if poll.parameters.repair:
+    if poll.is_repairing:
         return ()
     if poll.run_state.is_read_only:  # a read-only CLI command repeats what the run has stored
         # A stored wait names the machines whose removal it delays. One without names delays the step's end.

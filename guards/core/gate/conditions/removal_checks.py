@@ -7,7 +7,7 @@ A check may fail because of the very machine that is to be removed, and waiting 
 exceptions:
 
 - In a *retry*, the operator has named a successor that is to be replaced again. The failing checks of its pool are
-  deferred to the next successor.
+  deferred to the next successor. So are all that fail for a dead machine that both `--replace` and `--machine` name.
 - A machine is *broken* if its Node has been down for `repairAfter`. It may skip a failing check that has
   `skipForRepair`, unless `reasons_not_to_skip` objects or another replacement is under way.
 """
@@ -17,8 +17,10 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate import commands
+from guards.core.gate.conditions.named_machine import give_up_remedy
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.named import is_given_up
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry
 from guards.core.gate.machines.roster import is_in_service, pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
@@ -30,7 +32,7 @@ from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated, names_with_verb
-from guards.shared.check_specs import Check
+from guards.shared.check_specs import Check, decode_checks
 from guards.shared.messages.remedies import Remedy
 from guards.shared.values import Ready
 
@@ -61,7 +63,9 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
 
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
-    """Return the checks that a retry leaves to the next successor, because the current one may be why they fail."""
+    """Return the checks that are left to the successor, because the machine that goes may be why they fail."""
+    if is_given_up(poll, removal):
+        return list(decode_checks(poll.parameters.checks))
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
     return []
@@ -161,6 +165,8 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
 
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
+    if poll.parameters.replace_machine:
+        return commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
     if any(record.successor_name == machine.name for record in open_replacements(poll)):
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Iterator
 from guards.core.gate import commands
 from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
@@ -135,6 +136,8 @@ def _outcomes_about(
 
 def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a scale-down that needs a permit may wipe."""
+    if poll.parameters.replace_machine:
+        return [machine for machine in poll.snapshot.machines_in_pool(pool) if machine is machine_to_delete(poll)]
     next_uids: set[str] = set()
     for removal in predict_removals(poll, pool):
         next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))
@@ -149,6 +152,8 @@ def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -
     Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
     chooses between update and replacement only once it has the permit.
     """
+    if poll.parameters.replace_machine:
+        return machines  # it is deleted in any case
     if len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) > pool.replicas:
         return machines
     # For an in-place update, an old MachineSet hands its Machines to the current one instead of deleting them.

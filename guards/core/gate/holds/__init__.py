@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
+from guards.core.gate.conditions.named_machine import go_ahead_holds
 from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue, skips_the_schedule
 from guards.core.gate.conditions.repairs import repair_holds
@@ -33,6 +34,11 @@ def _repair_run_holds(request: PermitRequest) -> Iterator[Finding]:
     earlier = [removal for _, removal in request.allowed_removals_ahead if removal.machines]
     if request.removal.machines and earlier:
         yield Finding("order", f"{earlier[0]} goes first")
+
+
+def _named_machine(request: PermitRequest) -> Iterator[Finding]:
+    if request.removal.permit.go_ahead_of:
+        yield from go_ahead_holds(request.poll, request.removal)
 
 
 def _under_maintenance(request: PermitRequest) -> Iterator[Finding]:
@@ -67,6 +73,7 @@ def _failed_precondition(request: PermitRequest) -> Iterator[Finding]:
 
 
 FIRST: tuple[Hold, ...] = (
+    _named_machine,
     out_of_scope_holds,
     operator_stop_holds,
     unknown_health_holds,
@@ -108,6 +115,8 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
 """The further holds that apply to a removal, by the state of the machine that it takes."""
 NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (rollout_order_holds, one_machine_per_pool_holds, budget_holds)
 """The holds that `_repair_run_holds` replaces."""
+NOT_FOR_A_GO_AHEAD: tuple[Hold, ...] = (template_change_holds, _no_successor, _possible_last_copy)
+"""The holds that `_named_machine` replaces. A worker's successor comes from its own MachineSet, whatever is new."""
 
 LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 """Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""
@@ -120,5 +129,7 @@ def find_holds(request: PermitRequest) -> Iterator[Finding]:
         loss = Loss.DEGRADED  # beside another replacement, a broken machine waits for its turn
     for hold in (*FIRST, *BY_LOSS[loss], *LAST):
         if request.poll.parameters.repair and hold in NOT_IN_A_REPAIR_RUN:
+            continue
+        if request.removal.permit.go_ahead_of and hold in NOT_FOR_A_GO_AHEAD:
             continue
         yield from hold(request)

@@ -80,6 +80,8 @@ def _broken_successor_goes_first(request: PermitRequest) -> Iterator[Finding]:
     if pool.scope is not Scope.WORKERS or removal.takes_only_unavailable or is_named_retry(poll, pool, removal):
         return
 
+    if removal.permit.go_ahead_of:
+        return  # this run replaces no other machine
     rank = fault_rank(poll, pool)
     for other in poll.snapshot.pools:
         if fault_rank(poll, other) < rank:

@@ -78,7 +78,7 @@ def _silent_workers(poll: Poll) -> list[Machine]:
 
 def _endangers_data(poll: Poll, machine: Machine) -> bool:
     """Return whether an unavailable machine is to be treated as a failure that endangers data."""
-    if poll.parameters.repair:
+    if poll.is_repairing:
         return machine.uid in damaged_uids(poll) or not is_ready(machine)
     if is_state_unknown(machine):
         return False  # after a lost connection every state is unknown, and the run grants no permit at all
@@ -144,7 +144,7 @@ def _unconfirmed_records(poll: Poll) -> list[Replacement]:
 
 def record_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
-    repair_target_uids = remaining_damaged_uids(poll) if poll.parameters.repair else None
+    repair_target_uids = remaining_damaged_uids(poll) if poll.is_repairing else None
     return replace(poll.run_state, repair_target_uids=repair_target_uids, last_copy_names=_last_copies_to_keep(poll))
 
 

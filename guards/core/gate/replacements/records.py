@@ -258,6 +258,6 @@ def has_data_safeguards(poll: Poll, pool_key: str) -> bool:
 
     Always True in a repair run.
     """
-    if poll.parameters.repair:
+    if poll.is_repairing:
         return True
     return bool(soak_time(poll, pool_key) or checks_for_pools(poll, [pool_key]) or has_machine_hooks(poll, pool_key))

@@ -38,6 +38,7 @@ from guards.core.rollout.messages.status import describe_changes
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.down_machines import check_budget_left
+from guards.core.rollout.rules.named_machine import describe_replacement
 from guards.core.rollout.rules.pause_commands import pause_commands, unpaused_rolling_pools
 from guards.core.rollout.rules.requirements import check_not_paused
 from guards.core.rollout.tracking.attention import (
@@ -85,6 +86,8 @@ def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 
 def _describe_start(poll: Poll) -> str:
     """Say what the run replaces, which a stopped pool is no part of. Empty until a rollout is under way."""
+    if poll.parameters.replace_machine:
+        return f"This run {describe_replacement(poll)}."
     rolling = unpaused_rolling_pools(poll.snapshot)
     if not rolling:
         return ""

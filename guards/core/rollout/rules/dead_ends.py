@@ -29,6 +29,7 @@ from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
 from guards.core.gate.replacements.records import retried_records
 from guards.core.poll import Poll
+from guards.core.rollout.rules.named_machine import is_ending_unreplaced, unreplaced_finding
 from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.rollout.rules.stopping import (
     completed_stop_finding,
@@ -47,11 +48,13 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
     """Return why the run cannot finish this step however long it waits; None if it can."""
     if not poll.parameters.enforce or permits_to_grant(poll, step):
         return None
+    if is_ending_unreplaced(poll):
+        return unreplaced_finding(poll)
     if poll.run_state.workflow.is_stopping:
         return completed_stop_finding(poll)
     if made_way := queued_retry_finding(poll) or queued_cure_finding(poll):
         return made_way
-    if poll.parameters.repair:
+    if poll.is_repairing:
         return operator_needed_finding(poll)
     if retry_refusal := _find_impossible_retry(poll):
         return retry_refusal
@@ -150,7 +153,7 @@ def check_retry_names(poll: Poll) -> Iterator[Finding]:
     """
     retryable_names = {record.successor_name for record in retried_records(poll)}
     invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
-    if invalid_names and not poll.parameters.repair:
+    if invalid_names and not (poll.parameters.repair or poll.parameters.replace_machine):
         names = join_truncated(invalid_names)
         text = f"{names} cannot be retried: only the outdated successor of an open replacement can"
         status_command = commands.cli(poll, "status")

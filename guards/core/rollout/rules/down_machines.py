@@ -34,7 +34,7 @@ def check_budget_left(poll: Poll) -> Iterator[Finding]:
 
     This is checked only before a run. During a run, `check_budget` limits the number of machines that are not Ready.
     """
-    if poll.parameters.repair or has_repairs(poll):
+    if poll.is_repairing or has_repairs(poll):
         return
 
     for scope in poll.scopes:

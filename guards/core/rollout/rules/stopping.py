@@ -49,6 +49,8 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
         next_run = queued_runs[0].name if queued_runs else "the next run"
         gist = f"the run was stopped, and leaves {join_truncated(map(str, records))} to {next_run}"
         details += describe_broken_workloads(records, poll.run_state.broken_workloads)
+    elif poll.parameters.replace_machine:
+        return None
     elif unfinished_pools := [pool.name for pool in poll.pools if predict_removals(poll, pool)]:
         pool_names = join_truncated(unfinished_pools)
         gist = f"the run was stopped between two machines, so the rollout of {pool_names} stays held"
@@ -108,6 +110,8 @@ def is_left_to_next_run(poll: Poll) -> bool:
 
 
 def _outdated_successors(poll: Poll) -> list[str]:
+    if poll.parameters.replace_machine:
+        return []  # no commit has outdated the successor of an outdated worker
     successors = [find_successor(poll, record) for record in replacements_to_finish(poll) if record.gone_at]
     return [successor.name for successor in successors if successor and successor.outdated_reasons]
 

@@ -16,6 +16,7 @@ from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.accounting import usable_permits
+from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.plan import is_in_step, plan
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_check_wait, is_failing_check
 from guards.core.gate.replacements.running_hooks import has_running_hooks
@@ -69,6 +70,8 @@ def _may_suspend(poll: Poll, step_scope: Scope) -> bool:
     """Return whether the Workflow can be suspended, and nothing needs a running pod."""
     if usable_permits(poll):
         return False  # a controller could use the permit while no pod is watching
+    if machine_to_delete(poll):
+        return False  # only a pod would notice that the command has gone
     if not (poll.parameters.workflow_uid and poll.run_state.workflow.can_suspend):
         return False
 

@@ -25,6 +25,7 @@ from guards.core.poll import (
     is_past_min_ready,
     is_settling_after_update,
 )
+from guards.core.rollout.rules.named_machine import replacement_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition
 from guards.core.wording import join_truncated, names_with_verb
@@ -41,6 +42,8 @@ _MAX_REASONS_LENGTH = 640  # split among the machines that it names
 
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
+    if poll.parameters.replace_machine:
+        return replacement_work_left(poll, scopes)
     if poll.parameters.repair:
         return _repairs_left(poll, scopes)
     skipped_uids = {pool.uid for pool in poll.skipped_pools}

@@ -8,6 +8,7 @@ machines are Ready, and so do not count as lost by the rollout.
 from collections.abc import Mapping
 from dataclasses import replace
 
+from guards.core.gate.machines.named import named_pool
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.observations import PinnedPool
@@ -19,6 +20,8 @@ from guards.parameters import Scope
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
+    if poll.parameters.replace_machine:
+        return pool == named_pool(poll)
     pool_pin = poll.run_state.pinned_pools.get(pool.uid)
     was_replacing = pool_pin is not None and not pool_pin.is_idle
     return _has_old_machines(poll.snapshot, pool) or was_replacing

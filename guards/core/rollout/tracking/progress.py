@@ -251,7 +251,8 @@ def _extra_time_for_repair(poll: Poll) -> timedelta:
     repair_after = poll.parameters.repair_after
     for machine in exclude_deleting(poll.machines):
         has_failed = bool(machine.node_name) and machine.node_ready_status is not Ready.TRUE
-        if not machine.outdated_reasons or not has_failed:
+        is_to_go = machine.outdated_reasons or machine.name == poll.parameters.replace_machine
+        if not is_to_go or not has_failed:
             continue
         if ready_condition_age(machine, poll) < repair_after + DOWN_AFTER:
             return repair_after

@@ -1,0 +1,166 @@
+"""Decide what a run with `--replace` refuses, and what its go-ahead waits for besides the usual holds.
+
+A refusal is something that waiting does not change, such as a pool that would create no successor. The command, the
+preflight and every poll until the deletion ask for the refusals, so a change in between revokes the go-ahead.
+"""
+
+from collections.abc import Iterator
+
+from guards.core.gate import commands
+from guards.core.gate.conditions.repairs import name_required_reason
+from guards.core.gate.conditions.successors import find_creation_blockers
+from guards.core.gate.machines.accounting import is_gate_open, machines_in_set, usable_permits
+from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.named import (
+    machine_to_delete,
+    named_machine,
+    named_pool,
+    old_set_of,
+    started_replacement,
+    with_successor_version,
+)
+from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.machines.removals import Removal
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll
+from guards.core.verdict import Finding
+from guards.core.wording import join_truncated
+from guards.parameters import Scope
+from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
+from guards.shared.messages.text import did_you_mean
+
+LAST_COPY_KEY = "last-copy"
+"""The key of the refusal that `--machine` lifts."""
+
+
+def replace_refusals(poll: Poll) -> list[Finding]:
+    """Return why the run cannot replace the machine that `--replace` names. Empty once its deletion has begun."""
+    if not poll.parameters.replace_machine:
+        return []
+    if contradictions := list(_contradictions(poll)):
+        return contradictions
+    machine, pool = machine_to_delete(poll), named_pool(poll)
+    if machine is None:
+        return list(_unknown_machine_refusals(poll))
+    if pool is None:
+        text = f"{machine.name} {machine.orphan_reason}, so Cluster API would create no successor"
+        return [_refusal(text, commands.repair_remedy(poll, machine))]
+
+    refusals = [*_authority_refusals(poll, pool), *_successor_refusals(poll, pool, machine)]
+    if pool.scope is Scope.CONTROL_PLANE:
+        refusals += _control_plane_refusals(poll, pool, machine)
+    return refusals or list(_last_copy_refusals(poll, machine))
+
+
+def _refusal(text: str, *remedies: Remedy) -> Finding:
+    return Finding("replace", text, remedies=remedies)
+
+
+def _contradictions(poll: Poll) -> Iterator[Finding]:
+    parameters = poll.parameters
+    name = parameters.replace_machine
+    if not parameters.enforce:
+        gate = safe_remedy("remove `enforce: false` from rollout.yaml, then repeat capi-rollout install")
+        yield _refusal(f"Cluster {poll.snapshot.cluster.name} is in watch mode, and --replace needs the gate", gate)
+    if parameters.repair or parameters.pools or set(parameters.repair_machines) - {name}:
+        alone = new_run_remedy(commands.submit_replacement(poll, name), text=f"replace only {name}")
+        yield _refusal("--replace takes one machine, so it excludes --repair, --pool and any other --machine", alone)
+
+
+def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
+    """Refuse a name that is neither a Machine nor an open replacement, unless this run has seen that Machine."""
+    pin = poll.run_state.named_machine
+    if named_machine(poll) or started_replacement(poll) or (pin and pin.pool_key):
+        return
+    name = poll.parameters.replace_machine
+    hint = did_you_mean(name, [machine.name for machine in poll.snapshot.machines])
+    text = f"no gated pool of Cluster {poll.snapshot.cluster.name} has a Machine {name}{hint}"
+    yield _refusal(text, commands.inspect_machines_remedy(poll))
+
+
+def _authority_refusals(poll: Poll, pool: Pool) -> Iterator[Finding]:
+    """Refuse a pool in which the run could not keep other machines from going, or that it does not supervise."""
+    name = poll.parameters.replace_machine
+    if not poll.parameters.covers(pool.scope):
+        whole = new_run_remedy(commands.submit_replacement(poll, name), text="leave out --scope")
+        yield _refusal(f"{name} is not in the scope {poll.parameters.scope}", whole)
+    if pool.is_exempt:
+        gate = safe_remedy("remove the pool from `exempt` in rollout.yaml, then repeat capi-rollout install")
+        yield _refusal(f"{pool} is exempt, so nothing would hold its other machines", gate)
+    elif is_gate_open(poll.snapshot, pool):
+        close = safe_remedy("close the gate", commands.cli(poll, "gate close"))
+        yield _refusal(f"the gate is open for {pool}, so nothing would hold its other machines", close)
+    if pool.unsupported_strategy_reason:
+        yield _refusal(pool.unsupported_strategy_reason, safe_remedy(f"correct the strategy of {pool} in git"))
+
+
+def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
+    """Refuse a machine for which Cluster API would create no successor."""
+    no_successor = f"so Cluster API would create no successor for {machine.name}"
+    cluster = poll.snapshot.cluster
+    if pool.deleting:
+        yield _refusal(f"{pool} is being deleted, {no_successor}", commands.inspect_cluster_remedy(poll))
+    if paused := (f"Cluster {cluster.name}",) if cluster.paused else pool.paused_object_names:
+        resume = safe_remedy("resume what is paused", commands.cli(poll, "release"))
+        yield _refusal(f"{join_truncated(paused)} is paused, {no_successor}", resume)
+    if _has_surplus(poll, pool, machine):
+        wait = safe_remedy(f"let {pool} finish its scale-down or its rollout first", commands.cli(poll, "explain"))
+        yield _refusal(f"{pool} has more machines than it wants, {no_successor}", wait)
+    if pool.scope is Scope.WORKERS:
+        for blocker in find_creation_blockers(poll, with_successor_version(pool, machine)):
+            roll_out = new_run_remedy(commands.cli(poll, "submit"), text="roll out the pending change instead")
+            yield _refusal(f"{machine.name} would get no successor: {blocker.text}", roll_out)
+
+
+def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return whether the pool or the machine's MachineSet is too large, or is about to be scaled down."""
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    if max(len(machines), sum(machine_set.replicas for machine_set in pool.machine_sets)) > pool.replicas:
+        return True
+    own_sets = [machine_set for machine_set in pool.machine_sets if machine_set.uid == machine.machine_set_uid]
+    return any(len(exclude_deleting(machines_in_set(poll.snapshot, pool, own))) > own.replicas for own in own_sets)
+
+
+def _control_plane_refusals(_poll: Poll, _pool: Pool, _machine: Machine) -> Iterator[Finding]:
+    yield from ()
+
+
+def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
+    """Refuse a machine that is down and may have the last copy of some data, unless `--machine` names it too."""
+    if machine.name in poll.parameters.repair_machines or not is_down(machine, poll):
+        return
+    if reason := name_required_reason(poll, machine):
+        remedies = commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
+        yield Finding("repair", reason, remedies=remedies, key=LAST_COPY_KEY)
+
+
+def give_up_remedy(poll: Poll, machine: Machine) -> Remedy:
+    command = commands.submit_replacement(poll, machine.name, has_copy_elsewhere=True)
+    return new_run_remedy(command, text=f"if its data exists elsewhere, replace {machine.name}", loss=Risk.DATA)
+
+
+def go_ahead_holds(poll: Poll, removal: Removal) -> Iterator[Finding]:
+    """Withhold the go-ahead after a refusal, and while a controller may remove another machine of any pool."""
+    yield from replace_refusals(poll)
+    for permit in usable_permits(poll):
+        if permit != removal.permit:
+            yield Finding("order", f"the permit for {permit} may still be used")
+    if removal.takes_only_unavailable:
+        return
+    for pool in poll.snapshot.pools:
+        if is_gate_open(poll.snapshot, pool) and predict_removals(poll, pool):
+            yield Finding("order", f"{pool} rolls without permits")
+
+
+def describe_successor(poll: Poll) -> str:
+    """Say which spec the named machine's successor gets. Empty once the machine is being deleted."""
+    machine, pool = machine_to_delete(poll), named_pool(poll)
+    if machine is None or pool is None:
+        return ""
+    changes = join_truncated(machine.outdated_reasons)
+    if old_set := old_set_of(pool, machine):
+        return f"its successor gets the old spec of MachineSet {old_set.name}, and stays outdated ({changes})"
+    if changes:
+        return f"its successor gets the new spec of {pool} ({changes})"
+    return f"its successor gets the present spec of {pool}"

@@ -1,0 +1,131 @@
+"""The one machine that a run with `--replace` may take, and its removal.
+
+No controller removes this *named* machine. The run gives a go-ahead instead of a permit, and the person who has
+submitted the run deletes the Machine. Cluster API then creates the successor, as after any other deletion.
+"""
+
+from dataclasses import replace
+
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.removals import Loss, Removal, classify_loss
+from guards.core.gate.machines.tracking import tracked_records
+from guards.core.model import Machine, MachineSet, Pool, Snapshot
+from guards.core.observations import NamedMachine
+from guards.core.permits import MACHINE, Permit
+from guards.core.poll import Poll
+from guards.core.replacements import Replacement
+from guards.core.run_state import RunState
+from guards.parameters import Parameters, Scope
+from guards.shared.canary import pool_key
+
+
+def named_machine(poll: Poll) -> Machine | None:
+    """Return the Machine that the run is to replace while it exists. A later one of the same name is another."""
+    pin = poll.run_state.named_machine
+    for machine in poll.snapshot.machines if poll.parameters.replace_machine else ():
+        if machine.name == poll.parameters.replace_machine and (pin is None or pin.uid == machine.uid):
+            return machine
+    return None
+
+
+def machine_to_delete(poll: Poll) -> Machine | None:
+    """Return the named machine until its deletion has begun."""
+    machine = named_machine(poll)
+    return machine if machine and machine.deleting_since is None else None
+
+
+def named_pool(poll: Poll) -> Pool | None:
+    """Return the pool of the named machine, even once that is gone."""
+    if not poll.parameters.replace_machine:
+        return None
+    pin = poll.run_state.named_machine or _first_pin(poll)
+    return next((pool for pool in poll.snapshot.pools if pool_key(pool.scope, pool.name) == pin.pool_key), None)
+
+
+def started_replacement(poll: Poll) -> Replacement | None:
+    """Return the record that has tracked the named machine since its removal began, or None."""
+    name = poll.parameters.replace_machine
+    for record in tracked_records(poll).replacements:
+        if record.removal_started_at and name in (record.name, record.removed_machine_name):
+            return record
+    return None
+
+
+def note_named_machine(poll: Poll) -> RunState:
+    """Pin the named machine at the run's first poll, and note whether it is down until it leaves."""
+    if not poll.parameters.replace_machine:
+        return poll.run_state
+    pin = poll.run_state.named_machine or _first_pin(poll)
+    if machine := machine_to_delete(poll):
+        pin = replace(pin, was_down=is_down(machine, poll))
+    return replace(poll.run_state, named_machine=pin)
+
+
+def _first_pin(poll: Poll) -> NamedMachine:
+    if machine := named_machine(poll):
+        return NamedMachine(machine.uid, pool_key(machine.scope, machine.pool))
+    name = poll.parameters.replace_machine
+    stored = gate_of(poll.snapshot).records.replacements
+    pool_keys = [record.pool_key for record in stored if name in (record.name, record.removed_machine_name)]
+    return NamedMachine(uid="", pool_key=next(iter(pool_keys), ""))
+
+
+def named_removal(poll: Poll, pool: Pool) -> Removal | None:
+    """Return the removal of the named machine if it is in this pool, and somebody is there to delete it."""
+    machine = machine_to_delete(poll)
+    if machine is None or machine not in poll.snapshot.machines_in_pool(pool):
+        return None
+    if poll.run_state.workflow.is_unattended or has_unused_go_ahead(poll):
+        return None
+    go_ahead = Permit(MACHINE, machine.name, machine.uid, go_ahead_of=_run_name(poll))
+    return Removal(go_ahead, machines=(machine,), loss=classify_loss(poll, machine))
+
+
+def _run_name(poll: Poll) -> str:
+    return poll.parameters.workflow_name or "preview"  # a command has no Workflow, and writes nothing
+
+
+def has_unused_go_ahead(poll: Poll) -> bool:
+    """Return whether a go-ahead of this run has lasted until its expiry. One that a hold has ended does not count."""
+    own = [permit for permit in gate_of(poll.snapshot).permits if permit.go_ahead_of == _run_name(poll)]
+    return any(permit.has_expired(permit.revoked_at or poll.snapshot.server_time) for permit in own)
+
+
+def is_given_up(poll: Poll, removal: Removal) -> bool:
+    """Return whether the removal takes the named machine, which is dead, and whose data is said to exist elsewhere."""
+    is_vouched_for = removal.permit.name in poll.parameters.repair_machines
+    return bool(removal.permit.go_ahead_of) and is_vouched_for and removal.loss is Loss.BROKEN
+
+
+def old_set_of(pool: Pool, machine: Machine) -> MachineSet | None:
+    """Return the outdated MachineSet that would create this worker's successor, or None if that gets the new spec."""
+    if pool.strategy.type == "OnDelete":
+        return None  # its old MachineSets create no Machines
+    old_sets = (machine_set for machine_set in pool.machine_sets if machine_set.is_outdated)
+    return next((machine_set for machine_set in old_sets if machine_set.uid == machine.machine_set_uid), None)
+
+
+def with_successor_version(pool: Pool, machine: Machine) -> Pool:
+    """Return the pool with the version that the machine's successor gets."""
+    if pool.scope is Scope.WORKERS and old_set_of(pool, machine):
+        return replace(pool, version=machine.version)
+    return pool
+
+
+def precondition_view(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+    """Return the snapshot for the preconditions, which concern the outdated machines and their pools' templates.
+
+    In a run with `--replace`, only the named machine is outdated in it, goes first, and is not updated in place.
+    """
+    name = parameters.replace_machine
+    if not name:
+        return snapshot
+    pools = []
+    for pool in snapshot.pools:
+        machine_sets = tuple(replace(each, is_outdated=False, updates_in_place=False) for each in pool.machine_sets)
+        named = next((machine for machine in snapshot.machines_in_pool(pool) if machine.name == name), None)
+        viewed = replace(with_successor_version(pool, named), removal_order=(name,)) if named else pool
+        pools.append(replace(viewed, machine_sets=machine_sets))
+    machines = [replace(each, outdated_reasons=("named",) if each.name == name else ()) for each in snapshot.machines]
+    return replace(snapshot, pools=tuple(pools), machines=tuple(machines))
