@@ -212,12 +212,22 @@ def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
             f"cluster {namespace}/{name} has a trigger or is in watch mode, so a change can roll out ahead of this "
             "step. Next: enforce it with trigger: false, run capi-rollout install, and build this Workflow again"
         )
+    refuse_replacement_in_a_step(texts)
     arguments = {"clusterName": name, "clusterNamespace": namespace}
     for spec in USER_PARAMETER_SPECS:
         if value := texts.get(spec.name):
             arguments.setdefault(spec.name, value)
     read_parameters(arguments)  # called only to validate them
     return arguments
+
+
+def refuse_replacement_in_a_step(texts: Mapping[str, str]) -> None:
+    """Raise BadInput if a step of a user's Workflow is to replace one machine."""
+    if texts.get("replaceMachine"):
+        raise BadInput(
+            "a step cannot take replaceMachine, because no pod may delete a Machine. "
+            "Next: call submit() with it, or capi-rollout submit --replace"
+        )
 
 
 def find_cluster(requested: str, known_clusters: Sequence[str]) -> tuple[str, str]:

@@ -410,8 +410,8 @@ stuck-deletion:
     a stage only if the machine's data exists elsewhere. Never remove the Machine's finalizer or an etcd hook.**"
 held-worker:
   means: A worker is down and may hold the last copy of some data, so the gate keeps its [MachineHealthCheck](providers.md#machinehealthchecks)
-    from deleting it. It is up to date, so no run replaces it.
-  do: Bring the worker back. Or else delete its Machine, but only once its data exists elsewhere.
+    from deleting it. It is up to date, so no rollout replaces it.
+  do: Bring the worker back. Or else [replace it](repair.md#a-dead-machine-is-up-to-date), but only once its data exists elsewhere.
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
   do: Check that the provider runs, and that nothing is paused. If the message names another Machine, that one's deletion must end first.

@@ -88,7 +88,7 @@ class WorkflowFollower:
         """
         started_at = self.clock.now()
         while True:
-            result = self._poll()
+            result = self.poll()
             if result is not None:
                 return result
             if timeout is None:
@@ -101,7 +101,7 @@ class WorkflowFollower:
                 return UnfinishedResult(Exit.CLI_TIMEOUT, message)
             self.clock.wait(min(POLL_SECONDS, seconds_left))
 
-    def _poll(self) -> Result | None:
+    def poll(self) -> Result | None:
         """Read the Workflow once. Return the run's result, or None to keep waiting."""
         try:
             workflow = self.cluster.get(WORKFLOW, self.namespace, self.name)

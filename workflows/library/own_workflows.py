@@ -23,7 +23,7 @@ from hera.workflows import DAG, Parallel, Step, Steps, Task, Workflow, models
 from hera.workflows._context import _context  # Hera has no public way to get the enclosing Workflow
 from pydantic.alias_generators import to_camel
 
-from guards.flags import find_cluster, read_parameters
+from guards.flags import find_cluster, read_parameters, refuse_replacement_in_a_step
 from guards.library.arguments import RunParameters
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.text import short_repr
@@ -71,7 +71,8 @@ def rollout(
     Args:
         site: The configuration, or the path of its file. It must list `submitter` under `serviceAccounts`.
         cluster: A cluster of the config file, as `NAME` or `NAMESPACE/NAME`, or an Argo expression that gives one.
-        parameters: As for `submit`. A value can be an Argo expression; an empty one keeps the default.
+        parameters: As for `submit`, without `replaceMachine`. A value can be an Argo expression; an empty one keeps
+            the default.
         name: The name of the step. Default: the cluster's, or `rollout` for an expression.
         options: Further arguments of Hera's `Step` or `Task`, such as `when`, `depends` or `with_items`.
 
@@ -246,6 +247,7 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     for name in submit_step.CLUSTER_PARAMETERS:
         if name in parameter_texts:
             raise RunError(f"the parameter {name} repeats the cluster. Next: pass NAMESPACE/NAME as the cluster")
+    refuse_replacement_in_a_step(parameter_texts)
     literal_values = {name: text for name, text in parameter_texts.items() if text and not _is_expression(text)}
     # This raises BadInput for an invalid value. The parser also requires a cluster, so pass a placeholder.
     read_parameters({"clusterName": "any", **literal_values})

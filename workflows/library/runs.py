@@ -28,8 +28,9 @@ from guards.shared.naming import ARGO_NAMESPACE
 from workflows.connect.connection import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
-from workflows.submission import workflow
+from workflows.submission import replacement, workflow
 from workflows.submission.backend import ArgoBackend, select_argo_server
+from workflows.submission.deletion import DeleteUnconfirmed, Deletion
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import ErrorHints, Target, build_target, parse_run_parameters
 
@@ -53,7 +54,10 @@ class RunError(Exception):
 
 
 class MaybeSubmitted(RunError):
-    """The create request got no valid response, so the run may exist. List the Workflows before you submit again."""
+    """The create request got no valid response, so the run may exist. List the Workflows before you submit again.
+
+    With `replaceMachine`, it can also be the delete request, so the Machine may be going.
+    """
 
 
 class StillRunning(RunError):
@@ -112,6 +116,9 @@ def submit(  # noqa: PLR0913 - the flags of the command
 ) -> Run:
     """Start a run, as `capi-rollout submit` does, and return at once. The create request is never retried.
 
+    With the parameter `replaceMachine`, it asks nothing, waits for the run's go-ahead, and deletes that Machine before
+    it returns. That needs the Kubernetes API.
+
     Args:
         site: The configuration, or the path of its file.
         cluster: The Cluster, as `NAME` or `NAMESPACE/NAME`. Optional if the config file has only one.
@@ -123,15 +130,17 @@ def submit(  # noqa: PLR0913 - the flags of the command
         service: Use the Argo Server of this Hera service.
 
     Raises:
-        MaybeSubmitted: It is unknown whether the Workflow was created.
-        RunError: Any other failure. No Workflow was created.
+        MaybeSubmitted: It is unknown whether the Workflow was created, or the Machine deleted.
+        RunError: Any other failure. No Workflow was created, or else its run ends without having replaced the machine.
     """
     target = resolve_target(site, cluster, parameters, namespace)
     with translate_errors():
         open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            manifest = workflow.build_submission(target)
-            created = workflow.submit(backend, target, manifest, dry_run=dry_run)
+            if target.parameters.replace_machine:
+                created = _replace(backend, target, dry_run=dry_run)
+            else:
+                created = workflow.submit(backend, target, workflow.build_submission(target), dry_run=dry_run)
     name = created["metadata"]["name"]
     return Run(
         name=name,
@@ -141,6 +150,17 @@ def submit(  # noqa: PLR0913 - the flags of the command
         manifest=created,
         _connect=open_backend,
     )
+
+
+def _replace(backend: ArgoBackend, target: Target, *, dry_run: bool) -> dict[str, Any]:
+    """Submit a run that replaces one machine, delete the Machine on its go-ahead, and return the Workflow."""
+    client = replacement.require_kubernetes_api(backend)
+    proposal = replacement.propose(client, target)
+    manifest = replacement.build_attended_submission(client, proposal.target)
+    created = workflow.submit(client, proposal.target, manifest, dry_run=dry_run)
+    if proposal.machine and not dry_run:
+        Deletion(client, proposal.target, created, proposal.machine, tell=lambda _: None).carry_out(timeout=None)
+    return created
 
 
 def wait(  # noqa: PLR0913 - the connection arguments of `submit`
@@ -291,7 +311,7 @@ def translate_errors() -> Iterator[None]:
     """Turn the errors of the command line's code into RunError, with advice for a Python caller."""
     try:
         yield
-    except workflow.CreateUnconfirmed as error:
+    except (workflow.CreateUnconfirmed, DeleteUnconfirmed) as error:
         raise MaybeSubmitted(str(error), error.exit) from error
     except SiteError as error:
         raise RunError(str(error)) from error

@@ -2,7 +2,8 @@
 
 Every form of the command goes through `_submit`, once per cluster. That builds the Workflow and sends it nowhere
 (`--dry-run client`), to Argo Server, or to the Kubernetes API. It is a context manager because the connection must stay
-open while the caller prints the Workflow and waits for the run.
+open while the caller prints the Workflow and waits for the run. `--replace` has `_replace` instead, because it asks
+before it submits, and has work to do afterwards.
 
 A *target* is one cluster with the parameters of its run. The imports inside functions keep the CLI's start fast.
 """
@@ -21,6 +22,7 @@ from guards.exits import Exit
 from guards.shared.naming import SEQUENCE_STARTED_AT
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
+from workflows.terminal.confirm import confirm, is_interactive
 from workflows.terminal.console import (
     OutputFormat,
     OutputOption,
@@ -48,6 +50,7 @@ examples:
   capi-rollout submit --scope workers --wait --timeout 3h
   capi-rollout submit --cluster lab --workers-timeout 90m -o name
   capi-rollout submit --repair --machine homelab-workers-x7k2p --watch
+  capi-rollout submit --replace homelab-workers-x7k2p --watch
   capi-rollout submit --all --scope workers -o json
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
@@ -71,6 +74,15 @@ class _Submission:
             return runs.wait(self.backend, self.workflow, max_wait, tell=print_message), []
         cluster_reader = create_reader(self.progress_client, self.target, self.workflow["metadata"]["name"])
         return watch_run(self.progress_client, cluster_reader, create_console(stderr=True), max_wait)
+
+
+@dataclass(frozen=True)
+class _Following:
+    """The flags that say how long the command stays with its run."""
+
+    watch: bool
+    wait: bool
+    max_wait: timedelta | None
 
 
 class DryRun(StrEnum):
@@ -102,6 +114,9 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     If more machines are down than the budget allows, a run is refused. Use --repair then: that run removes only
     unavailable machines. While several that may hold data are down, it removes only those that you name with --machine.
 
+    --replace replaces one machine, healthy or dead, with all that protects a rollout. It asks first if stdin is a
+    terminal, waits for the run's go-ahead, and deletes the Machine. If you interrupt it before that, nothing goes.
+
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
     """
@@ -115,6 +130,8 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     target = options.resolve_target()
     if target.unlisted_cluster_warning:
         print_message(f"warning: {target.unlisted_cluster_warning}")
+    if target.parameters.replace_machine and dry_run is not DryRun.CLIENT:
+        return _replace(options, target, dry_run, output, _Following(watch, wait, max_wait))
     with _submit(options, target, dry_run, watch) as submission:
         workflow = submission.workflow
         print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
@@ -132,11 +149,13 @@ def _check_flags(
     if waits and dry_run is not DryRun.NONE:
         raise CommandError(Exit.USAGE, "--dry-run starts no run to wait for. Next: remove --watch and --wait")
     waits_for_each = all_clusters and dry_run is DryRun.NONE
-    if has_timeout and not (waits or waits_for_each):
+    replaces = "replaceMachine" in options.arguments
+    if has_timeout and not (waits or waits_for_each or replaces):
         raise CommandError(Exit.USAGE, "--timeout needs --wait or --watch")
-    if all_clusters and options.arguments.get("repair") == "true":
+    if all_clusters and (replaces or options.arguments.get("repair") == "true"):
+        flag = "--replace" if replaces else "--repair"
         advice = "pass --cluster instead of --all"
-        raise CommandError(Exit.USAGE, f"--repair is a decision about one cluster. Next: {advice}")
+        raise CommandError(Exit.USAGE, f"{flag} is a decision about one cluster. Next: {advice}")
 
 
 @contextmanager
@@ -176,6 +195,40 @@ def _submit(
             for note in notes:
                 print_message(note)
             yield _Submission(target, workflow, client, progress_client=client if watch else None)
+
+
+def _replace(
+    options: ClusterOptions, target: Target, dry_run: DryRun, output: OutputFormat, following: _Following
+) -> None:
+    """Ask, submit the run, delete the Machine on its go-ahead, and follow the run further if the flags say so."""
+    from workflows.submission import replacement
+    from workflows.submission.backend import select_argo_server
+    from workflows.submission.deletion import Deletion
+    from workflows.submission.preview import describe_new_run
+
+    print_warnings(target.flag_warnings)
+    if server := select_argo_server(options.kubeconfig, options.context):
+        with closing(server):
+            replacement.require_kubernetes_api(server)
+    with options.connect() as client:
+        proposal = replacement.propose(client, target)
+        target = proposal.target
+        for line in (*proposal.lines, *describe_new_run(client, target)):
+            print_message(line)
+        # Without a terminal, the name is the consent, as for every other run.
+        confirm(yes=proposal.machine is None or dry_run is DryRun.SERVER or not is_interactive())
+
+        workflow = _create_workflow(client, target, replacement.build_attended_submission(client, target), dry_run)
+        print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
+        started_at, max_wait = client.now(), following.max_wait
+        if proposal.machine and dry_run is DryRun.NONE:
+            Deletion(client, target, workflow, proposal.machine, print_message).carry_out(max_wait)
+        if following.watch or following.wait:
+            submission = _Submission(target, workflow, client, progress_client=client if following.watch else None)
+            time_left = max_wait and max(max_wait - (client.now() - started_at), timedelta(0))
+            with detach_on_interrupt():
+                result, failure_lines = submission.wait(time_left)
+            exit_with_run_result(result, failure_lines)
 
 
 def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry_run: DryRun) -> "Object":

@@ -55,6 +55,8 @@ def describe_new_run(client: Client, target: Target, sequence_started_at: dateti
     # The new run has used no time and replaced no machine yet.
     limits = [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]
     stop_lines = _describe_stop(client, target, poll, lease_state, sequence_started_at)
+    if parameters.replace_machine:  # the rest is about the machines that it leaves alone
+        return stop_lines
     return [*stop_lines, *_describe_fault(poll), *(f"warning: {finding}" for finding in limits)]
 
 
@@ -100,6 +102,8 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
     if not has_lasting_effect(poll, record):
         return []
     stop = f"the stop of {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else "the stop"
+    if parameters.replace_machine:
+        return [f"This run keeps {stop}."]
     if parameters.repair or parameters.repair_machines:
         return [f"This run keeps {stop}. A machine that it replaces in a stopped pool gets {SUCCESSOR_SPEC_TEXT}."]
     if (hold := next(control_plane_run_holds(poll), None)) and find_permanent_blocker(poll):

@@ -60,6 +60,7 @@ def build_target(
     arguments = _complete_cluster_arguments(site, split_cluster_argument(arguments), hints)
     cluster_name = arguments["clusterName"]
     site_defaults = site.parameters_of(arguments["clusterNamespace"], cluster_name) if site else {}
+    _check_replacement(arguments)
     parameters = parse_run_parameters(site_defaults | arguments, hints)
 
     if not namespace:
@@ -87,6 +88,23 @@ def build_target(
         unlisted_cluster_warning=unlisted_warning,
         flag_warnings=flag_warnings,
     )
+
+
+def _check_replacement(arguments: Mapping[str, str]) -> None:
+    """Raise `CommandError` if `--replace` names no machine, or if another argument asks for more than that one."""
+    name = arguments.get("replaceMachine")
+    if name is None:
+        return
+    if not name.strip():  # such as an unset shell variable, which must not start a whole rollout
+        raise CommandError(Exit.USAGE, "--replace needs the name of a Machine. Next: capi-rollout status")
+    contradictions = {
+        "--repair": arguments.get("repair") == "true",
+        "--pool": arguments.get("pools"),
+        "--machine with another name": arguments.get("repairMachines", name) != name,
+    }
+    for flag, is_given in contradictions.items():
+        if is_given:
+            raise CommandError(Exit.USAGE, f"--replace takes only {name}, so it excludes {flag}. Next: pass only one")
 
 
 def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:

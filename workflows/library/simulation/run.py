@@ -85,6 +85,8 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     with translate_errors():
         site = as_exportable_site(site)
         target = resolve_target(site, cluster, parameters, namespace=None)
+        if target.parameters.replace_machine:
+            raise RunError("simulate plays an upgrade, and cannot take replaceMachine. Next: remove that parameter")
         cluster_entry = find_cluster_entry(site, target.parameters)
         _require_simulated_provider(site, cluster_entry)
         values = _parameter_values(site, cluster_entry, target.arguments)
