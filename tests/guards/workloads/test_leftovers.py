@@ -127,3 +127,18 @@ def test_label_and_resource_keep_a_nodes_name_in_their_waivers():
     needs = {"nodeSelector": {key: "yes"}, "containers": requesting(key)}
     before, after = (app("Deployment", up(name), **needs) for name in (OLD, OTHER))
     assert losses(before, after, node(OLD, {key: "yes"}, {key: "1"})) == [f"label/{key}", f"resource/{key}"]
+
+
+def test_namesake_can_be_named_after_the_successors_node_rather_than_its_hostname():
+    after = LEFTOVER + pinned(f"exporter-{NEW}", "host-9", down(NEW))
+    assert losses(BEFORE, after, new=node(NEW, {HOSTNAME: "host-9"})) == ["shop/exporter-NODE"]
+
+
+def test_namesake_can_be_named_after_the_successors_hostname():
+    after = LEFTOVER + exporter("host-9", down(NEW))
+    assert losses(BEFORE, after, new=node(NEW, {HOSTNAME: "host-9"})) == ["shop/exporter-NODE"]
+
+
+def test_leftover_hides_no_other_controller_that_may_have_taken_the_workloads_place():
+    after = exporter("gone", pending(), created=MEANWHILE) + app("Deployment", down(NEW), name="new", created=MEANWHILE)
+    assert losses(app("Deployment", up(OLD)), after) == ["shop/new"]

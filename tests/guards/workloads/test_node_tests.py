@@ -1,20 +1,29 @@
 """Reading the results of the node test from a pod's log and a Node's Lease."""
 
+from contextlib import nullcontext
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
-from guards.core.workloads import BaselineComparison, WorkloadBaseline, node_test_name
+from guards.core.workloads import (
+    BaselineComparison,
+    BrokenWorkload,
+    Regression,
+    Survey,
+    WorkloadBaseline,
+    node_test_name,
+)
 from guards.kube.api.transport import ConnectionFailed
 from guards.kube.errors import Forbidden, Invalid, Unauthenticated, Unreachable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET, NodeTest
 from guards.shared.preconditions import validate_waiver
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.comparison import find_regressions
-from guards.workloads.node_tests import NodeTestReader
+from guards.workloads.node_tests import MissingNodeTest, NodeTestReader, require_node_test
 from guards.workloads.node_verdicts import survey_nodes
 from guards.workloads.reader import WorkloadReader
-from tests.support.applications import AFTER, NEW, app, stamp, up
+from tests.support.applications import AFTER, BEFORE, MEANWHILE, NEW, app, stamp, up
 from tests.support.workloads import Listing, node
 
 TIME = "2026-03-02T10:30:00Z"
@@ -121,7 +130,7 @@ def test_resolver_is_read_from_the_second_pod_if_the_first_does_not_print_it():
     assert results(cluster(first))["resolver"] is None
     client = cluster(first, first, f"{TIME} resolver fail\n{TIME} dns fail\n")
     client.objects += app("DaemonSet", up(NEW), name=RESOLVER_DAEMON_SET, namespace=NAMESPACE)
-    assert [test for test, result in results(client).items() if result != "pass"] == ["resolver"]
+    assert {test: result for test, result in results(client).items() if result != "pass"} == {"resolver": "fail"}
 
 
 def test_only_a_first_read_or_one_after_a_pause_asks_for_the_last_hour():
@@ -260,3 +269,108 @@ def test_ready_node_without_a_pod_is_broken_but_leaves_no_test_untested():
 )
 def test_test_that_passes_nowhere_is_untested_unless_its_own_waiver_is_given(log, waived, held):
     assert untested(cluster(log, other_offsets=()), *waived) == ({"dns": f"{NAMESPACE}/{held}"} if held else {})
+
+
+def test_clock_without_a_verdict_says_why():
+    assert "Lease" in outcomes(Logs([], []))["clock"].detail
+    assert "Ready" in outcomes(cluster(ALL_PASS, offset=900, other_offsets=()))["clock"].detail
+
+
+@pytest.mark.parametrize(
+    ("offset", "others", "words"),
+    [(900, [0, 300, 300, 600, 600], "10m ahead"), (900, [0, 300, 600, 600], "10m ahead"), (26, [0], "1m ahead")],
+)
+def test_wrong_clock_is_described_by_its_median_offset(offset, others, words):
+    assert f" {words}" in outcomes(cluster(ALL_PASS, offset=offset, other_offsets=others))["clock"].detail
+
+
+def test_line_without_a_detail_has_none():
+    assert outcomes(cluster(f"{TIME} dns fail\n"))["dns"].detail == ""
+
+
+def test_kubelets_error_is_what_follows_the_last_url():
+    error = Unreachable('Get "https://api/log": HTTP 500: Get "https://10.0.0.6:10250/a": tls: internal error')
+    assert outcomes(cluster(error))["kubelet"].detail == "tls: internal error"
+
+
+def test_log_is_asked_of_the_pod_on_the_node():
+    client = cluster(ALL_PASS)
+    outcomes(client)
+    assert client.paths[0].startswith(f"/api/v1/namespaces/{NAMESPACE}/pods/{DAEMON_SET}-0/log?")
+
+
+@pytest.mark.parametrize(
+    ("exists", "waived", "is_missing"), [(True, "", False), (False, "dns", True), (False, DAEMON_SET, False)]
+)
+def test_daemon_set_must_exist_unless_it_is_waived(exists, waived, is_missing):
+    view = WorkloadReader(cluster(ALL_PASS) if exists else Logs([], []), AFTER)
+    with pytest.raises(MissingNodeTest, match=DAEMON_SET) if is_missing else nullcontext():
+        require_node_test(view, [f"workload/{NAMESPACE}/{waived}"])
+
+
+def test_untested_test_shows_a_failure_rather_than_a_missing_result():
+    client = cluster(ALL_PASS.replace("dns pass", "dns fail"), other_offsets=())
+    client.objects[:0] = node_with_lease("a-node-without-a-pod")
+    assert untested(client) == {"dns": f"{NAMESPACE}/dns"}
+
+
+@pytest.mark.parametrize(("waived", "cause"), [([], "kubelet"), (["kubelet"], DAEMON_SET)])
+def test_survey_blames_the_kubelet_for_the_results_that_it_does_not_serve(waived, cause):
+    found = untested(cluster(NO_CERTIFICATE, other_offsets=()), *waived)
+    assert found["peers"] == f"{NAMESPACE}/{cause}"
+
+
+def test_survey_blames_no_kubelet_for_a_wrong_clock():
+    found = survey(cluster(NO_CERTIFICATE, offset=900))
+    waiver_names = {each.name: each.regression.waiver_name for each in found.broken}
+    assert waiver_names[node_test_name("clock", NEW)] == f"{NAMESPACE}/clock"
+
+
+def test_survey_gives_up_on_the_logs_after_eight_timeouts():
+    names = [f"node-{number}" for number in range(9)]
+    nodes = [item for name in names for item in node_with_lease(name)]
+    pods = app("DaemonSet", *map(up, names), name=DAEMON_SET, namespace=NAMESPACE)
+    client = Logs([*nodes, *pods], [ConnectionFailed("no answer within 10s")])
+    survey(client)
+    assert len(client.paths) == 8
+
+
+def test_survey_of_the_nodes_joins_that_of_the_workloads_with_the_nodes_creation_times():
+    client = cluster(ALL_PASS.replace("dns pass", "dns fail"), other_offsets=())
+    client.objects += [*node_with_lease("down", ready="Unknown"), *node_with_lease("just-joined", ready="False")]
+    nodes = [item for item in client.objects if item["kind"] == "Node"]
+    for item, created_at in zip(nodes, (BEFORE, MEANWHILE, AFTER), strict=True):
+        item["metadata"] |= {"creationTimestamp": stamp(created_at)}
+        item["metadata"]["labels"]["kubernetes.io/os"] = "linux"
+    web = BrokenWorkload("web", Regression("shop/web", "web is down"))
+    idle = {"idle_names": ("idle",), "idle_created_at": {"idle": BEFORE}}
+    found = survey(client).added_to(Survey(began_at=AFTER, is_first=False, broken=(web,), **idle))
+
+    assert [(each.name, each.created_at) for each in found.broken] == [
+        (node_test_name("dns", NEW), BEFORE),
+        ("web", None),
+    ]
+    assert [each.name for each in found.untested] == ["node test dns on every Node"]
+    assert set(found.idle_names) == found.idle_created_at.keys()
+    assert (found.idle_created_at[node_test_name("dns", "down")], found.idle_created_at["idle"]) == (MEANWHILE, BEFORE)
+    assert found.newest_created_at == MEANWHILE
+
+
+@pytest.mark.parametrize("newest", [None, BEFORE])
+def test_nodes_without_a_creation_time_leave_the_newest_one_as_it_is(newest):
+    workloads = Survey(began_at=AFTER, is_first=False, newest_created_at=newest)
+    assert survey(cluster(ALL_PASS)).added_to(workloads).newest_created_at == newest
+
+
+@pytest.mark.parametrize(("log", "count"), [(ALL_PASS, 1), (f"{ALL_PASS}{TIME} dns fail\n", 2)])
+def test_survey_reads_the_last_hour_only_where_a_test_has_just_failed(log, count):
+    client = cluster(log)
+    survey(client)
+    assert len(client.paths) == count
+
+
+def test_name_of_a_pod_cannot_change_the_path_of_the_request():
+    client = cluster(ALL_PASS)
+    view = WorkloadReader(client, AFTER)
+    view.recent_log(replace(view.pods_on(NEW)[0], namespace="a/b", name="c/d"), timedelta(seconds=1), 1)
+    assert client.paths[0].startswith("/api/v1/namespaces/a%2Fb/pods/c%2Fd/log?")

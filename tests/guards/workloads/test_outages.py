@@ -33,6 +33,7 @@ def history(*stretches):
         ((300, -30, 900, -30, 1800), 30),
         ((300, -30, 900, -30, 1810), None),
         ((300, -30, 3600, -30, 10), 10),  # the first is forgotten
+        ((300, -30, 3570, -30, 10), 10),
         ((300, -30, 3560, -30, 10), 30),
         ((300, *(-10, 60) * 5), None),
         ((300, *(-10, 60) * 6), 30),
@@ -74,3 +75,8 @@ def test_overlapping_reads_give_the_history_of_one_read():
 def test_clock_that_is_set_back_leaves_no_outage_open():
     seen = extend_history(history(200, -40), results(20, start=-900))
     assert (seen.failing_since, seen.required_proof) == (None, None)
+
+
+def test_result_of_a_second_that_is_known_already_changes_nothing():
+    seen = history(20)
+    assert extend_history(seen, [(seen.last_at, False)]) == seen

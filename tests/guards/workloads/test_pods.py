@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.workloads import RestartHistory
 from guards.workloads.pods import read_pod
-from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, pending, restarted, stamp, up
+from tests.support.applications import AFTER, NEW, NO_ROOM, app, down, finished, pending, restarted, stamp, up
 
 
 def with_container(**status):
@@ -116,3 +116,20 @@ def test_container_that_waits_after_repeated_crashes_keeps_the_kubelets_reason()
     _, item = app("DaemonSet", down(NEW))
     item["status"]["containerStatuses"][0]["restartCount"] = 3
     assert read_pod(item, AFTER, RestartHistory()).unhealthy_reason == "container main: CrashLoopBackOff"
+
+
+def test_container_that_has_just_ended_after_repeated_crashes_keeps_the_kubelets_reason():
+    _, item = app("DaemonSet", finished(NEW))
+    item["status"]["containerStatuses"][0]["restartCount"] = 3
+    assert read_pod(item, AFTER, RestartHistory()).unhealthy_reason == "container main: Error, exit code 137"
+
+
+def test_crashes_of_a_later_container_count():
+    _, item = app("DaemonSet", restarted(NEW, AFTER))
+    item["status"]["containerStatuses"].insert(0, {"name": "sidecar", "ready": True})
+    pod = read_pod(item, AFTER)
+    assert (pod.is_crashing, pod.restart_counts) == (True, {"shop/web-0/main": 40})
+
+
+def test_pod_that_does_not_crash_has_no_long_run():
+    assert read_pod(app("DaemonSet", up(NEW))[1], AFTER).long_run == timedelta(0)

@@ -108,3 +108,9 @@ def test_requests_for_events_are_limited(events, count):
     for pod in reader.pods_on(NEW):
         reader.with_latest_event(pod)
     assert len(client.event_lists) == count
+
+
+def test_reason_of_a_pod_without_an_event_is_unchanged():
+    reader = WorkloadReader(WithEvents(app("Deployment", STUCK), []), AFTER)
+    (pod,) = reader.pods_on(NEW)
+    assert reader.with_latest_event(pod) == pod

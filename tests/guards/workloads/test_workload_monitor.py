@@ -36,7 +36,7 @@ class Watched:
         self.wakes = []
         self.clock = StandingClock(AFTER)
         self.comparison = BaselineComparison(baseline(app("DaemonSet", up(OLD))), NEW, AFTER)
-        settings = Parameters(cluster_name="lab", preconditions="workloads", **parameters)
+        settings = Parameters(cluster_name="lab", **{"preconditions": "workloads"} | parameters)
         self.monitor = WorkloadMonitor(self.session, settings, self.clock, lambda: self.wakes.append(self.clock.now()))
         self.monitor.ask(WorkloadQueries(comparisons=(self.comparison,)))
 

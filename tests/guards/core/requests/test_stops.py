@@ -9,13 +9,16 @@ from guards.core.request_record import (
     Ending,
     Origin,
     RequestRecord,
+    machine_spec_of,
     stopped_pools,
+    with_ending,
     with_request,
     with_stop,
     without_stop,
 )
 from guards.core.requests.stops import (
     describe_stop,
+    has_lasting_effect,
     held_pools,
     is_all_work_stopped,
     record_passed_preflight,
@@ -23,13 +26,13 @@ from guards.core.requests.stops import (
     with_stops,
 )
 from guards.kube.capi.fingerprints import kubeadm_config_hash
-from tests.support.core.builders import CP, NOON, WORKERS
+from tests.support.core.builders import CP, NOON, WORKERS, after, pool
 from tests.support.core.requests import polled, recorded, seen
-from tests.support.gate.polls import make_poll
+from tests.support.gate.polls import make_poll, with_machine
 
 
 def stopped_names(record, state=None):
-    return ["cp" if pool.scope is CP else "w" for pool in stopped_pools(record, state or seen())]
+    return ["cp" if each.scope is CP else "w" for each in stopped_pools(record, state or seen())]
 
 
 def with_workers(state, **changes):
@@ -83,6 +86,7 @@ def test_which_runs_a_stop_binds(record, arguments, is_bound):
         (seen("cp-1"), []),
         (seen(), ["w"]),
         (seen("cp-1", paused=True), ["w"]),
+        (with_machine(polled(seen("cp-1")), "w-2", paused=True).snapshot, ["w"]),
         (with_workers(seen("cp-1"), paused_object_names=("MachineSet w-a",)), ["w"]),
         (with_workers(seen("cp-1"), pending_upgrade_message="pending"), ["w"]),
         (with_workers(seen("cp-1"), unknown_state_reasons=("generation 3 is not observed",)), ["w"]),
@@ -131,7 +135,7 @@ def test_a_stop_ends_for_one_scope_only():
 
 def test_a_stop_holds_the_removal_of_a_surplus_control_plane_machine():
     poll = make_poll(cp="new new new new")
-    assert [pool.scope for pool in held_pools(poll, with_stop(recorded(), NOON))] == [CP]
+    assert [each.scope for each in held_pools(poll, with_stop(recorded(), NOON))] == [CP]
 
 
 @pytest.mark.parametrize(("reasons", "is_all_stopped"), [((), True), (("generation 3 is not observed",), False)])
@@ -163,3 +167,30 @@ def test_a_stopped_control_plane_is_named_with_the_pools_that_wait_for_it():
 )
 def test_run_without_a_recorded_request_is_not_a_persons(record, run, is_a_persons):
     assert with_stops(WorkflowState(), record, polled(workflowUid=run).parameters).is_automatic is not is_a_persons
+
+
+def test_run_knows_the_recorded_stop_its_submission_and_whether_it_leaves_the_workers():
+    record = after_a_stop(Origin.TRIGGER, scope=CP)
+    state = with_stops(WorkflowState(), record, polled(workflowUid="earlier").parameters)
+    assert (state.recorded_stop, state.earlier_stop) == (record.stop, record.stop)
+    assert (state.submitted_at, state.leaves_workers) == (NOON, True)
+
+
+@pytest.mark.parametrize(
+    ("enforce", "ending", "lasts"), [(True, Ending.STOPPED, True), (False, Ending.STOPPED, False), (True, None, False)]
+)
+def test_a_stop_lasts_only_with_the_gate(enforce, ending, lasts):
+    assert has_lasting_effect(polled(enforce=enforce), recorded(ending)) is lasts
+
+
+@pytest.mark.parametrize(
+    ("run", "ending", "stops"),
+    [("earlier", None, True), ("earlier", Ending.SUCCEEDED, False), ("another", None, False)],
+)
+def test_a_stop_from_before_the_recorded_one_counts_only_for_the_active_run(run, ending, stops):
+    record = with_ending(replace(recorded(ending), stopped_at=NOON), run, Ending.STOPPED, after(-60))
+    assert (stopped_names(record), record.stopped_at) == (["cp", "w"] if stops else [], NOON)
+
+
+def test_rollout_after_is_a_part_of_the_machines_spec():
+    assert machine_spec_of(pool(CP, rollout_after=NOON)) != machine_spec_of(pool(CP))

@@ -7,6 +7,7 @@ import pytest
 from guards.core.gate import commands
 from guards.core.gate.replacements.baselines import (
     build_comparison,
+    find_stored_baseline,
     second_look_waits,
     watched_records,
     with_passed_records,
@@ -166,3 +167,29 @@ def test_second_check_allows_the_retry_of_a_named_successor_beside_a_broken_one(
 def test_second_check_ignores_a_failing_comparison_of_another_node():
     poll = watching(FAILING, passed=[replace(PASSED, successor_name="cp-3", pool_key=record("cp").pool_key)])
     assert violated_invariants(poll, permit("w-old", 1)) == set()
+
+
+def test_successor_that_is_gone_ends_the_watch_of_no_other():
+    assert watched_records(watching(passed=[replace(PASSED, name="w-8", successor_name="w-9"), PASSED])) == [PASSED]
+
+
+def test_only_the_restarts_after_a_successor_has_passed_count():
+    counts = {"shop/web-0/main": 3}
+    poll = compared(reading(restart_counts=counts))
+    (passed,) = current_records(poll).passed
+    assert build_comparison(poll, passed).restart_counts == counts
+    assert build_comparison(poll, RECORD).restart_counts is None
+
+
+@pytest.mark.parametrize(
+    ("answer", "names"), [(reading(), ["w-2", "w-1"]), (reading(lasted=5, regressions=(WEB,)), ["w-3", "w-2", "w-1"])]
+)
+def test_earlier_successor_is_forgotten_only_while_it_works(answer, names):
+    later = [replace(PASSED, name=f"before-w-{n}", successor_name=f"w-{n}", passed_at=after(-n)) for n in (1, 2)]
+    poll = watching(answer, passed=[*later, PASSED], w="new new new")
+    assert [each.successor_name for each in updated(poll).passed] == names
+
+
+@pytest.mark.parametrize(("name", "expected"), [("w-3", RECORD.workload_baseline), ("w-2", None)])
+def test_released_successor_hands_on_the_baseline_that_it_has_passed(name, expected):
+    assert find_stored_baseline(released(watching(w="new old old"), "w-2", "w-3"), name) == expected
