@@ -112,6 +112,12 @@ def test_waiver_accepts_only_its_workload():
     assert owed_workloads(poll) == [broken(DB)]
 
 
+@pytest.mark.parametrize("waiver", ["workload/test*/*", "workload/*-1/*"])
+def test_waiver_of_some_namespaces_accepts_no_node_test(waiver):
+    failed = broken(failed_test("dns", "w-1"))
+    assert owed_workloads(during(BEGUN, surveyed(failed), waive=waiver)) == [failed]
+
+
 def test_excuse_lasts_until_a_survey_sees_the_workload_work():
     idle = {"idle_names": ("idle", "new", "was working"), "idle_created_at": {"new": after(-60)}}
     reading = surveyed(broken(WEB), broken(DB, was_updated=True), **idle)
