@@ -8,7 +8,7 @@ Cluster API needs a permit from the run to remove a machine. Otherwise the run o
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Annotated, Literal
 
@@ -69,6 +69,11 @@ SCOPES: tuple[Role, Role] = (Scope.CONTROL_PLANE, Scope.WORKERS)
 def scope_of_pool_name(name: str) -> Role:
     """Return the scope of an entry of the parameter `pools`."""
     return Scope.CONTROL_PLANE if name == Scope.CONTROL_PLANE else Scope.WORKERS
+
+
+def smallest_scope(pool_names: Iterable[str]) -> Scope:
+    scopes: set[Scope] = set(map(scope_of_pool_name, pool_names))
+    return scopes.pop() if len(scopes) == 1 else Scope.ALL
 
 
 class BudgetScope(StrEnum):
@@ -311,8 +316,7 @@ class Parameters(BaseModel):
         names = info.data.get("pools", ())
         if outside := [name for name in names if scope not in (Scope.ALL, scope_of_pool_name(name))]:
             raise ValueError(f"{scope} leaves out the pool {outside[0]}; naming the pools is enough")
-        scopes = set(map(scope_of_pool_name, names))
-        return scopes.pop() if len(scopes) == 1 else scope
+        return smallest_scope(names) if names else scope
 
     @property
     def acknowledges(self) -> bool:
@@ -333,6 +337,10 @@ class Parameters(BaseModel):
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""
         return self.scope in (Scope.ALL, scope)
+
+    def with_scope(self, scope: Scope, pools: tuple[str, ...] = ()) -> "Parameters":
+        """Return the parameters of a run of the named pools, or without names of every pool in `scope`."""
+        return self.model_copy(update={"scope": smallest_scope(pools) if pools else scope, "pools": pools})
 
     def reads(self, scope: Scope) -> bool:
         """Return whether this run reads the pools of `scope` (the control plane or the workers).

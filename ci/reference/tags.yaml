@@ -290,6 +290,9 @@ fence:
 has-pools:
   means: The run's scope needs a supported control plane or a MachineDeployment, and the cluster has none.
   do: Choose another scope. With an unsupported control plane, use `--scope workers`.
+pool:
+  means: A name after `--pool` is not that of exactly one gated pool, or the cluster is in watch mode.
+  do: Use a name that the message lists. An exempt pool needs no run, and [watch mode](watch-mode.md) cannot hold the other pools.
 health-check:
   means: A MachineHealthCheck could delete a machine that is still booting or being updated in place. Without remediation, a run only
     warns. Your own health checks have the tag [check](#check).

@@ -28,7 +28,7 @@ from guards.core.outcomes import ProbeResults
 from guards.core.permits import Gate
 from guards.core.readings import CheckReading
 from guards.core.workloads import WorkloadReadings
-from guards.parameters import Role, Scope
+from guards.parameters import Parameters, Role, Scope
 from guards.shared.check_specs import Check
 from guards.shared.messages import cli_hints
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
@@ -272,6 +272,7 @@ class Pool:
 
     Only with the gate.
     """
+    topology_name: str = ""  # of a MachineDeployment under a ClusterClass: its entry in the Cluster's topology
     is_topology_managed: bool = False  # the topology controller writes its spec, from the Cluster and its ClusterClass
     pending_upgrade_message: str = ""
     """A description of an upgrade that Cluster API's topology controller has not yet applied to this pool.
@@ -320,6 +321,18 @@ class Pool:
     def reference(self) -> str:
         """Return "KIND NAME", by which pauses and stored waits refer to this pool. The format is stored data."""
         return f"{self.kind} {self.name}"
+
+    @property
+    def selectors(self) -> tuple[str, ...]:
+        """The names by which the parameter `pools` can select it. The first is the one that a person has chosen."""
+        if self.scope is Scope.CONTROL_PLANE:
+            return (Scope.CONTROL_PLANE.value,)
+        return (self.topology_name, self.name) if self.topology_name else (self.name,)
+
+    def is_covered_by(self, parameters: Parameters) -> bool:
+        """Return whether a run with these parameters rolls the pool out."""
+        is_named = any(name in parameters.pools for name in self.selectors)
+        return parameters.covers(self.scope) and (is_named or not parameters.pools)
 
     @property
     def is_paused(self) -> bool:

@@ -62,12 +62,24 @@ class Poll(Memoizing):
     @cached_property
     def pools(self) -> tuple[Pool, ...]:
         """Return the pools that this run covers: the control plane first, then the worker pools."""
-        return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_in_scope(scope))
+        return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_in_scope(scope) if self.covers(pool))
+
+    def covers(self, pool: Pool) -> bool:
+        """Return whether the pool is in this run's scope, and named if the run names any."""
+        return pool.is_covered_by(self.parameters)
+
+    @cached_property
+    def unnamed_pools(self) -> tuple[Pool, ...]:
+        """Return the worker pools that this run leaves out because it names other pools."""
+        workers = self.snapshot.pools_in_scope(Scope.WORKERS) if self.parameters.pools else ()
+        return tuple(pool for pool in workers if not self.covers(pool))
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
         """Return the machines that this run covers, including orphaned ones with the Cluster's labels."""
-        return tuple(machine for scope in self.scopes for machine in self.snapshot.machines_in_scope(scope))
+        left_out = {machine.uid for pool in self.unnamed_pools for machine in self.snapshot.machines_in_pool(pool)}
+        machines = (machine for scope in self.scopes for machine in self.snapshot.machines_in_scope(scope))
+        return tuple(machine for machine in machines if machine.uid not in left_out)
 
     @property
     def paused_objects(self) -> tuple[str, ...]:
@@ -75,10 +87,8 @@ class Poll(Memoizing):
         cluster = self.snapshot.cluster
         paused = [f"Cluster {cluster.name}"] if cluster.paused else []
         for scope in self.scopes:
-            for pool in self.snapshot.pools_in_scope(scope):
-                paused += pool.paused_object_names
-            machines = self.snapshot.machines_in_scope(scope)
-            paused += [f"Machine {machine.name}" for machine in machines if machine.paused]
+            paused += [name for pool in self.pools if pool.scope is scope for name in pool.paused_object_names]
+            paused += [f"Machine {each.name}" for each in self.machines if each.paused and each.scope is scope]
         return tuple(paused)
 
     @property
@@ -98,8 +108,9 @@ class Poll(Memoizing):
         return self.run_state.workflow.earlier_stop.holds(pool)
 
     def is_unrequested(self, pool: Pool) -> bool:
-        """Return whether the pool waits for `submit`, because the edit that triggered this run replaces nothing."""
-        return pool.scope is Scope.WORKERS and self.run_state.workflow.leaves_workers
+        """Return whether the pool waits for `submit`: a `--pool` run has left it, or the trigger has no claim to it."""
+        workflow = self.run_state.workflow
+        return pool.scope is Scope.WORKERS and (workflow.leaves_workers or pool.name in workflow.left_pool_names)
 
     def is_left_alone(self, pool: Pool) -> bool:
         """Return whether only a person's next run may roll out the pool."""
@@ -110,7 +121,7 @@ class Poll(Memoizing):
         """Return the worker pools that the run skips for now: paused, left alone, or with an unsupported strategy.
 
         If such a pool needs a rollout, it is skipped only while other pools can make progress. After that, it blocks
-        the run.
+        the run. A pool that the run does not name is always skipped.
         """
         blocked_worker_pools = []
         other_pools = []
@@ -126,8 +137,8 @@ class Poll(Memoizing):
 
         are_others_finished = all(_is_finished(self.snapshot, pool) for pool in other_pools)
         if are_others_finished and not self.parameters.replace_machine:
-            return tuple(pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool))
-        return tuple(blocked_worker_pools)
+            blocked_worker_pools = [pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool)]
+        return (*blocked_worker_pools, *self.unnamed_pools)
 
     @cached_property
     def blocking_pauses(self) -> tuple[str, ...]:

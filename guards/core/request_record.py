@@ -106,6 +106,8 @@ class RolloutRequest:
     requested_scope: Annotated[Scope, stored_as("asked_scope")]
     """The scope with which a person or the trigger began. An automatic run can have a smaller one."""
     spec_fingerprints: Annotated[SpecFingerprints, stored_as("specs")]
+    pool_names: tuple[str, ...] = ()
+    """The run's parameter `pools`. A run that continues it names them too."""
     is_repair: bool = False
     """Whether it is a repair run, a retry or a run with `--replace`."""
     outdated_count: Annotated[int, stored_as("outdated")] = 0
@@ -138,6 +140,8 @@ class RequestRecord:
     stopped_at: datetime | None = None
     """The time of the latest stop. It outlasts later requests, because older runs can be queued or retried."""
     stop: Stop = field(default_factory=Stop)
+    left_pool_names: tuple[str, ...] = ()
+    """The pools with work that a run with `--pool` has left out (`requests.left_pools`). It outlasts the request."""
     pending_run_name: Annotated[str, stored_as("started")] = ""
     """The name of a run that the backstop has created, and that has not reached its preflight yet.
 
@@ -245,7 +249,16 @@ def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
 def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
     """End the stop of the pools in `scope`."""
     kept = tuple(stopped for stopped in record.stop.scopes if scope not in (Scope.ALL, stopped))
-    return replace(record, stop=Stop(scopes=kept))
+    return replace(record, stop=Stop(kept, record.stop.ended_pool_uids if Scope.WORKERS in kept else ()))
+
+
+def without_stop_of(record: RequestRecord, pool: Pool) -> RequestRecord:
+    """End the stop of one pool."""
+    if pool.scope is Scope.CONTROL_PLANE:
+        return without_stop(record, Scope.CONTROL_PLANE)
+    if not record.stop.holds(pool):
+        return record
+    return replace(record, stop=replace(record.stop, ended_pool_uids=(*record.stop.ended_pool_uids, pool.uid)))
 
 
 def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:

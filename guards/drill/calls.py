@@ -57,7 +57,7 @@ def _pools_to_try(snapshot: Snapshot, parameters: Parameters) -> list[Pool]:
     """Return the pools whose hooks the run would call. Pools without machines come last."""
     if not parameters.enforce:
         return []
-    pools = [pool for pool in snapshot.pools if parameters.covers(pool.scope) and not pool.is_exempt]
+    pools = [pool for pool in snapshot.pools if pool.is_covered_by(parameters) and not pool.is_exempt]
     return sorted(pools, key=lambda pool: not snapshot.machines_in_pool(pool))
 
 

@@ -105,4 +105,4 @@ def is_first_rolling_pool(context: ProbeContext, pool: Pool) -> bool:
 
 def rolling_pools(context: ProbeContext) -> list[Pool]:
     pools = pools_to_replace(context.snapshot)
-    return [pool for pool in pools if context.parameters.covers(pool.scope) and not pool.is_paused]
+    return [pool for pool in pools if pool.is_covered_by(context.parameters) and not pool.is_paused]

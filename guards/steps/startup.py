@@ -56,7 +56,7 @@ UNLISTED_CLUSTER_MESSAGE = (
 def log_step_header(environment: Environment, parameters: Parameters, purpose: str) -> None:
     cluster = f"Cluster {parameters.cluster_namespace}/{parameters.cluster_name}"
     budget = f"budget {parameters.max_concurrent_unavailable} per {parameters.budget_scope}"
-    header = f"{cluster}, scope {parameters.scope}, {budget}: {purpose}"
+    header = f"{cluster}, scope {','.join(parameters.pools) or parameters.scope}, {budget}: {purpose}"
     environment.journal.log_new_lines(environment.clock.now(), header)
 
 

@@ -122,7 +122,8 @@ def submit(  # noqa: PLR0913 - the flags of the command
     Args:
         site: The configuration, or the path of its file.
         cluster: The Cluster, as `NAME` or `NAMESPACE/NAME`. Optional if the config file has only one.
-        parameters: Workflow parameters by name, such as `{"scope": "workers", "workersTimeout": "90m"}`.
+        parameters: Workflow parameters by name, such as `{"scope": "workers", "workersTimeout": "90m"}` or
+            `{"pools": "control-plane,gpu"}`.
         namespace: The namespace of the WorkflowTemplate. Default: `argo.namespace` of the config file.
         dry_run: Let the server validate the Workflow without storing it.
         kubeconfig: Use the Kubernetes API with this kubeconfig.

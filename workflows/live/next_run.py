@@ -8,6 +8,7 @@ if preflight, its first step, would refuse it.
 from dataclasses import replace
 
 from guards.core.poll import Poll
+from guards.core.requests.left_pools import pools_to_resume
 from guards.core.rollout.preflight import find_refusals, preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run, scopes_with_work
@@ -31,9 +32,12 @@ def cli_command(verb: str, situation: Situation, *flags: str) -> str:
 
 
 def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
-    """Return the `submit` command for this Cluster, with `--acknowledge` if an earlier failure requires it."""
-    flags = []
-    if scope is not Scope.ALL:
+    """Return the `submit` command for this Cluster, with `--acknowledge` if an earlier failure requires it.
+
+    In a rollout that goes pool by pool, the command names the unfinished pools in place of `scope`.
+    """
+    flags = [f"--pool {name}" for name in pools_to_resume(situation.poll, situation.request_record)]
+    if scope is not Scope.ALL and not flags:
         flags.append(f"--scope {scope}")
     if unacknowledged_failures(situation):
         flags.append("--acknowledge")
@@ -70,9 +74,10 @@ def with_acknowledge_flag(situation: Situation, poll: Poll) -> Poll:
 
 def predict_refusals(situation: Situation) -> list[Finding]:
     """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
-    scope = scope_for_next_run(situation.poll)
+    pools = pools_to_resume(situation.poll, situation.request_record)
+    parameters = situation.poll.parameters.with_scope(scope_for_next_run(situation.poll), pools)
     # `submit_command` adds `--acknowledge` wherever it is needed.
-    poll = _with_parameters(situation.poll, acknowledge=True, scope=scope)
+    poll = _with_parameters(replace(situation.poll, parameters=parameters), acknowledge=True)
     result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
     if result.exit is Exit.DONE:
         return []

@@ -352,6 +352,7 @@ def merge_run_parameters(local: Parameters, run: Run | None) -> Parameters:
     arguments["clusterName"] = local.cluster_name
     arguments["clusterNamespace"] = local.cluster_namespace
     arguments["scope"] = local.scope.value
+    arguments["pools"] = ",".join(local.pools)
     try:
         return read_parameters(arguments).model_copy(update=local_fields)
     except BadInput:  # the run is from another release

@@ -95,6 +95,15 @@ class Run:
     is_no_op: bool = False  # the run did nothing: it was stopped in the queue, or superseded at once
 
     @property
+    def pool_names(self) -> tuple[str, ...]:
+        return tuple(self.parameters.get("pools", "").replace(",", " ").split())
+
+    @property
+    def selection(self) -> str:
+        """The pools that the run names, or else its scope."""
+        return ",".join(self.pool_names) or self.scope
+
+    @property
     def is_active(self) -> bool:
         """Whether the run is queued or running."""
         return self.result is None

@@ -150,7 +150,7 @@ def _preview_cluster(
     print_warnings(target.flag_warnings)
 
     # Read every pool, even with --scope, because the workers depend on the state of the control plane.
-    unscoped_parameters = target.parameters.model_copy(update={"scope": Scope.ALL})
+    unscoped_parameters = target.parameters.with_scope(Scope.ALL)
     unscoped_target = replace(target, parameters=unscoped_parameters)
     with which.connect() as client:
         try:

@@ -227,7 +227,7 @@ def _save_snapshot(blueprint: Blueprint, path: Path) -> None:
 
 def _read_blueprint(client: Client, target: Parameters, run_parameters: dict[str, str]) -> Blueprint:
     """Read the pools and the measured timings of the Cluster that `target` selects. Raises CommandError, KubeError."""
-    whole_cluster = target.model_copy(update={"scope": Scope.ALL, "enforce": False})
+    whole_cluster = target.with_scope(Scope.ALL).model_copy(update={"enforce": False})
     snapshot = Observer(client, client, whole_cluster).poll()  # the client is also the clock
     selector = f"{CLUSTER_LABEL}={target.cluster_name}"
     drain_timeouts = dict(client.list(MACHINE_DEPLOYMENT, target.cluster_namespace, selector, _name_and_drain_timeout))

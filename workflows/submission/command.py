@@ -48,6 +48,7 @@ EXAMPLES = """\b
 examples:
   capi-rollout submit --watch
   capi-rollout submit --scope workers --wait --timeout 3h
+  capi-rollout submit --pool control-plane --pool gpu --watch
   capi-rollout submit --cluster lab --workers-timeout 90m -o name
   capi-rollout submit --repair --machine homelab-workers-x7k2p --watch
   capi-rollout submit --replace homelab-workers-x7k2p --watch
@@ -170,15 +171,18 @@ def _submit(
     from guards.kube.argo.stops import read_sequence_start
     from workflows.submission import workflow as runs
     from workflows.submission.backend import select_argo_server
-    from workflows.submission.preview import describe_new_run
+    from workflows.submission.preview import describe_new_run, resolve_pool_names
 
     print_warnings(target.flag_warnings)
-    body = runs.build_submission(target)
-    if sequence_started_at:
-        body["metadata"]["annotations"][SEQUENCE_STARTED_AT] = sequence_started_at
+
+    def build_body(target: Target) -> "Object":
+        body = runs.build_submission(target)
+        if sequence_started_at:
+            body["metadata"]["annotations"][SEQUENCE_STARTED_AT] = sequence_started_at
+        return body
 
     if dry_run is DryRun.CLIENT:
-        yield _Submission(target, body)
+        yield _Submission(target, build_body(target))
     elif server := select_argo_server(options.kubeconfig, options.context):
         print_message(f"Argo Server {server.connection.server_url}  (from ARGO_SERVER)", bold=True)
         if watch:
@@ -186,10 +190,12 @@ def _submit(
                 "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"
             )
         with closing(server):
-            workflow = _create_workflow(server, target, body, dry_run)
+            workflow = _create_workflow(server, target, build_body(target), dry_run)
             yield _Submission(target, workflow, server)
     else:
         with options.connect() as client:
+            target = resolve_pool_names(client, target)
+            body = build_body(target)
             notes = describe_new_run(client, target, read_sequence_start(body))  # first, because preflight ends a stop
             workflow = _create_workflow(client, target, body, dry_run)
             for note in notes:
@@ -236,7 +242,9 @@ def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry
     from workflows.submission import workflow as runs
 
     cluster = f"{target.parameters.cluster_namespace}/{target.parameters.cluster_name}"
-    print_message(f"cluster {cluster}  scope {target.parameters.scope}  Workflow namespace {target.namespace}")
+    pools = target.parameters.pools
+    selection = f"pools {','.join(pools)}" if pools else f"scope {target.parameters.scope}"
+    print_message(f"cluster {cluster}  {selection}  Workflow namespace {target.namespace}")
     notice = runs.queued_run_notice(backend, target)
     workflow = runs.submit(backend, target, body, dry_run=dry_run is DryRun.SERVER)
     if notice:

@@ -19,13 +19,15 @@ from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, predates_stop, stopped_pools
-from guards.core.requests.stops import has_lasting_effect, scope_released_by
+from guards.core.requests.stops import has_lasting_effect, without_stop_of_run
 from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
+from guards.core.rollout.rules.named_pools import check_pool_names, pools_left
 from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.wording import format_count, join_truncated
+from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
@@ -34,7 +36,8 @@ from guards.kube.lease.requests import read_request_record
 from guards.parameters import Scope
 from guards.runner.requests import with_missed_ending
 from workflows.live.mode import read_template_mode
-from workflows.terminal.target import Target
+from workflows.terminal.problem import CommandError
+from workflows.terminal.target import Target, with_control_plane_name
 
 _MAX_NAMES = 10
 
@@ -57,7 +60,40 @@ def describe_new_run(client: Client, target: Target, sequence_started_at: dateti
     stop_lines = _describe_stop(client, target, poll, lease_state, sequence_started_at)
     if parameters.replace_machine:  # the rest is about the machines that it leaves alone
         return stop_lines
-    return [*stop_lines, *_describe_fault(poll), *(f"warning: {finding}" for finding in limits)]
+    warnings = [f"warning: {finding}" for finding in limits]
+    return [*stop_lines, *_describe_selection(poll, has_stop=bool(stop_lines)), *_describe_fault(poll), *warnings]
+
+
+def resolve_pool_names(client: Client, target: Target) -> Target:
+    """Accept the control plane's own name for `--pool`. Raise `CommandError` for a name that preflight would refuse."""
+    if not target.parameters.pools:
+        return target
+    try:
+        mode = read_template_mode(client, target.namespace, target.parameters)
+        parameters = mode.resolve_parameters(target.parameters, target.arguments)
+        snapshot = Observer(client, client, parameters).poll()
+    except KubeError:
+        return target  # preflight checks the names too
+    worker_names = {name for pool in snapshot.pools for name in pool.selectors}
+    for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
+        if control_plane.name not in worker_names:
+            target = with_control_plane_name(target, control_plane.name)
+
+    parameters = parameters.with_scope(target.parameters.scope, target.parameters.pools)
+    if finding := next(check_pool_names(Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)), None):
+        raise CommandError(Exit.USAGE, f"--pool: {finding.subject} {finding.text}")
+    return target
+
+
+def _describe_selection(poll: Poll, *, has_stop: bool) -> list[str]:
+    """Return what a run with `--pool` leaves, or why it cannot begin unless the lines about a stop have said so."""
+    if not poll.parameters.pools:
+        return []
+    if (hold := next(control_plane_run_holds(poll), None)) and find_permanent_blocker(poll):
+        advice = [f"warning: preflight will refuse this run, because {hold.text}.", f"  {hold.remedies[0].command}"]
+        return [] if has_stop else advice
+    left = [str(pool) for pool in pools_left(poll)]
+    return [f"This run leaves {join_truncated(left, most=_MAX_NAMES)} held."] if left else []
 
 
 def _describe_fault(poll: Poll) -> list[str]:
@@ -113,9 +149,8 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
             f"  {commands.submit(poll, scope=Scope.ALL)}",
         ]
 
-    scope = scope_released_by(poll, parameters.scope)
     stopped = stopped_pools(record, poll.snapshot)
-    kept = [pool for pool in stopped if scope not in (Scope.ALL, pool.scope)]
+    kept = stopped_pools(without_stop_of_run(poll, record), poll.snapshot)
     lines = []
     if ended := [pool for pool in stopped if pool not in kept]:
         releases = [release for pool in ended if (release := _describe_release(poll, pool))]

@@ -5,7 +5,7 @@ because a script may pass the same flags for every cluster.
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from guards.exits import Exit
@@ -61,7 +61,10 @@ def build_target(
     cluster_name = arguments["clusterName"]
     site_defaults = site.parameters_of(arguments["clusterNamespace"], cluster_name) if site else {}
     _check_replacement(arguments)
+    arguments = _rename_control_plane(arguments, _find_control_plane_name(site, arguments))
     parameters = parse_run_parameters(site_defaults | arguments, hints)
+    if "pools" in arguments and not parameters.pools:  # such as an unset shell variable, which must not mean all pools
+        raise CommandError(Exit.USAGE, "pools has no name. Next: name a pool, or leave it out to roll out all")
 
     if not namespace:
         namespace = site.argo.namespace if site else ARGO_NAMESPACE
@@ -105,6 +108,34 @@ def _check_replacement(arguments: Mapping[str, str]) -> None:
     for flag, is_given in contradictions.items():
         if is_given:
             raise CommandError(Exit.USAGE, f"--replace takes only {name}, so it excludes {flag}. Next: pass only one")
+
+
+def with_control_plane_name(target: Target, name: str) -> Target:
+    """Return the target with `control-plane` in place of that pool's own name, which a run does not accept."""
+    if name not in target.parameters.pools:
+        return target
+    arguments = _rename_control_plane(target.arguments, name)
+    selection = parse_run_parameters(arguments)
+    return replace(
+        target, arguments=arguments, parameters=target.parameters.with_scope(selection.scope, selection.pools)
+    )
+
+
+def _rename_control_plane(arguments: dict[str, str], name: str) -> dict[str, str]:
+    names = arguments.get("pools", "").replace(",", " ").split()
+    if name not in names:
+        return arguments
+    return arguments | {"pools": ",".join(Scope.CONTROL_PLANE if each == name else each for each in names)}
+
+
+def _find_control_plane_name(site: "Site | None", arguments: Mapping[str, str]) -> str:
+    """Return the name that the config file gives the cluster's control plane and no other pool, or ""."""
+    for cluster in site.clusters if site else ():
+        is_target = (cluster.namespace, cluster.name) == (arguments["clusterNamespace"], arguments["clusterName"])
+        if is_target and cluster.control_plane:
+            name = cluster.control_plane.name
+            return "" if any(pool.name == name for pool in cluster.workers) else name
+    return ""
 
 
 def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:

@@ -36,7 +36,7 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
     machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
     if machine is None:
         return "no gated pool of this Cluster has such a Machine"
-    if not poll.parameters.covers(machine.scope):
+    if machine not in poll.machines:
         return "it is not in this run's scope"
 
     if poll.parameters.repair:

@@ -32,13 +32,14 @@ from guards.shared.messages.rules import look_up_rule
 def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
-    defaults = {"scope": scope, "repair": False, "repair_machines": (), "acknowledge": False}
+    defaults = {"scope": scope, "pools": (), "repair": False, "repair_machines": (), "acknowledge": False}
 
     workflow = replace(
         poll.run_state.workflow,
         is_stopping=False,
         earlier_stop=Stop(),
         leaves_workers=False,
+        left_pool_names=(),
         is_automatic=False,
         submitted_at=None,
         queued_runs=(),

@@ -1,6 +1,6 @@
 """Keep advice for another problem from ending a stop unnoticed.
 
-Any ordinary run of a person ends the stop in its scope, whatever it was started for. So a remedy that starts one says
+Any ordinary run of a person ends the stop of its pools, whatever it was started for. So a remedy that starts one says
 what else it rolls out. A repair and a retry keep the stop, but their successors get the pool's current spec.
 """
 
@@ -42,20 +42,20 @@ def successor_note(poll: Poll, pool: Pool) -> str:
     return f" (the successor gets {SUCCESSOR_SPEC_TEXT})" if pool in pools_held_by_stop(poll) else ""
 
 
-def without_ordinary_run(finding: Finding) -> Finding:
+def without_ordinary_run(poll: Poll, finding: Finding) -> Finding:
     """Return the finding without the remedies that do nothing but start a run which would end the stop."""
     kept = [
         remedy
         for remedy in finding.remedies
-        if not (remedy.only_starts_a_run and commands.scope_of_ordinary_run(remedy.command))
+        if not (remedy.only_starts_a_run and commands.ordinary_run_of(poll, remedy.command))
     ]
     return replace(finding, remedies=tuple(kept))
 
 
 def pools_released_by(poll: Poll, remedy: Remedy) -> list[Pool]:
     """Return the stopped pools that the remedy's run would roll out."""
-    scope = commands.scope_of_ordinary_run(remedy.command)
-    return [pool for pool in pools_held_by_stop(poll) if scope in (Scope.ALL, pool.scope)] if scope else []
+    run = commands.ordinary_run_of(poll, remedy.command)
+    return [pool for pool in pools_held_by_stop(poll) if run and pool.is_covered_by(run)]
 
 
 def with_stop_warnings(poll: Poll, remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:

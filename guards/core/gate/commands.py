@@ -7,6 +7,7 @@ import json
 import shlex
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import pairwise
 
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
@@ -44,9 +45,14 @@ def _namespace_flag(parameters: Parameters) -> str:
 
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
-    """Return the command for another run, which has this run's scope unless `scope` is given."""
+    """Return the command for another run, which has this run's scope and pools unless `scope` is given."""
     rerun_flags = format_rerun_flags(poll.parameters, scope, acknowledge=acknowledge)
     return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
+
+
+def submit_everything(poll: Poll) -> str:
+    """Return the command for an ordinary run of every pool that a run can cover."""
+    return cli(poll, "submit", f"--scope {Scope.WORKERS}" if poll.snapshot.control_plane_kind_error else "")
 
 
 def submit_after_stop(poll: Poll) -> str:
@@ -63,9 +69,7 @@ def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
 def submit_named_machines(poll: Poll) -> str:
     """Return the command that repeats this run including its `--machine` flags, which `submit` leaves out."""
     parameters = poll.parameters
-    flags = []
-    if parameters.scope is not Scope.ALL:
-        flags.append(f"--scope {parameters.scope}")
+    flags = _selection_flags(parameters)
     if parameters.repair:
         flags.append("--repair")
     if parameters.replace_machine:
@@ -81,13 +85,30 @@ def submit_replacement(poll: Poll, machine_name: str, *, has_copy_elsewhere: boo
 
 
 def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
-    """Return the command for another run, with a wider scope if this run's does not cover the pool."""
-    wider_scope = None if poll.parameters.covers(pool.scope) else Scope.ALL
-    return submit(poll, scope=wider_scope, acknowledge=acknowledge)
+    """Return the command for another run, which is wider than this one if that does not cover the pool."""
+    if poll.covers(pool):
+        return submit(poll, acknowledge=acknowledge)
+    return submit_wider(poll, pool, acknowledge=acknowledge)
+
+
+def submit_wider(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
+    """Return the command for a run of this run's named pools and `pool`, or of the whole cluster if it names none."""
+    if not poll.parameters.pools:
+        return submit(poll, scope=Scope.ALL, acknowledge=acknowledge)
+    names = poll.parameters.pools if poll.covers(pool) else (pool.selectors[0], *poll.parameters.pools)
+    wider = poll.parameters.with_scope(Scope.ALL, names)
+    return submit(replace(poll, parameters=wider), acknowledge=acknowledge)
+
+
+def _selection_flags(parameters: Parameters) -> list[str]:
+    """Return the flags that select a run's pools. Named pools imply their scope."""
+    if parameters.pools:
+        return [f"--pool {name}" for name in parameters.pools]
+    return [] if parameters.scope is Scope.ALL else [f"--scope {parameters.scope}"]
 
 
 def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
-    """Return the `submit` flags that repeat a run: its `--scope`, and its `--repair` or `--acknowledge`.
+    """Return the `submit` flags that repeat a run: its `--scope` or `--pool`, and its `--repair` or `--acknowledge`.
 
     `--machine` is never repeated. Naming a machine can lose data, so a remedy that does so must warn of it.
 
@@ -95,12 +116,7 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
     """
     if parameters.replace_machine:  # any other run would roll out a pending commit
         return f"--replace {parameters.replace_machine}"
-    flags = []
-    if scope:
-        flags += [f"--scope {scope}"]
-    elif parameters.scope is not Scope.ALL:
-        flags += [f"--scope {parameters.scope}"]
-
+    flags = [f"--scope {scope}"] if scope else _selection_flags(parameters)
     if parameters.repair:
         flags += ["--repair"]
     elif acknowledge or parameters.acknowledges:
@@ -108,12 +124,17 @@ def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, ac
     return " ".join(flags)
 
 
-def scope_of_ordinary_run(command: str) -> Scope | None:
-    """Return the scope of a `submit` command from this module. None for a repair, a retry or any other command."""
+def ordinary_run_of(poll: Poll, command: str) -> Parameters | None:
+    """Return the poll's parameters with the scope and pools of a `submit` command from this module.
+
+    None for a repair, a retry or any other command.
+    """
     words = command.split()
     if words[:2] != ["capi-rollout", "submit"] or not {"--repair", "--machine", "--replace"}.isdisjoint(words):
         return None
-    return Scope(words[words.index("--scope") + 1]) if "--scope" in words else Scope.ALL
+    scope = Scope(words[words.index("--scope") + 1]) if "--scope" in words else Scope.ALL
+    pools = tuple(value for flag, value in pairwise(words) if flag == "--pool")
+    return poll.parameters.with_scope(scope, pools)
 
 
 def kubectl(poll: Poll, arguments: str) -> str:

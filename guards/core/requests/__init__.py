@@ -1,8 +1,8 @@
 """Decisions between runs: whether anybody has asked for a run, and what the backstop starts or announces.
 
 Read `guards.core.request_record` first. `admission` declines a repeated event, and `stops` keeps a stopped rollout
-stopped. A triggered run needs a reason to take `workers`. The backstop starts runs for `lost_events` and as a
-`continuation`, sends `notices`, with `stop_notices` after a stop and `blocked_sync` under Argo CD, and warns of
-`expiries` and `open_gates`. `next_start` predicts for an advised run whether it starts by itself. Nothing does for a
-change that is older than the `baseline`.
+stopped. A triggered run needs a reason to take `workers`, and takes no `left_pools`. The backstop starts runs for
+`lost_events` and as a `continuation`, sends `notices`, with `stop_notices` after a stop and `blocked_sync` under Argo
+CD, and warns of `expiries` and `open_gates`. `next_start` predicts for an advised run whether it starts by itself.
+Nothing does for a change that is older than the `baseline`.
 """

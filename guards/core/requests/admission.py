@@ -44,6 +44,7 @@ from guards.core.request_record import (
 )
 from guards.core.requests.baseline import find_baseline, is_before, waiting_before_backstop
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
+from guards.core.requests.left_pools import with_left_pools
 from guards.core.requests.stops import describe_stop, is_all_work_stopped
 from guards.core.requests.workers import (
     WorkerClaim,
@@ -233,6 +234,7 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
     if submission.origin is Origin.TRIGGER and needs_claim(parameters):
         request = _with_worker_claim(poll, record_withdrawn_change(poll, record), request)
     record = with_request(record, snapshot, request)
+    record = with_left_pools(poll, record, adds_unnamed=not (submission.origin.is_automatic or request.is_repair))
 
     if parameters.tcp_generation:
         # Mark only the event's own generation as handled. A later generation gets a run of its own.
@@ -275,6 +277,7 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         started_at=snapshot.server_time,
         scope=parameters.scope,
         requested_scope=requested_scope,
+        pool_names=parameters.pools,
         spec_fingerprints=fingerprint_specs(snapshot),
         is_repair=parameters.repair or bool(parameters.repair_machines or parameters.replace_machine),
         outdated_count=count_outdated(snapshot, parameters.scope),

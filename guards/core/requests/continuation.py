@@ -6,8 +6,8 @@ The backstop is a periodic Workflow that looks for rollouts which lack a run. It
   only for the specs that it was started for.
 - With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
 
-The backstop never continues a stopped pool, a failure, a repair run or a run from before the `baseline`. Each of its
-executions is called a "pass".
+The backstop never continues a stopped pool, `left_pools`, a failure, a repair run or a run from before the `baseline`.
+Each of its executions is called a "pass".
 
 The `RequestRecord` keeps the last run's request (who started it, with which arguments, for which specs) and its ending.
 `request.scope` is what that run covered. `request.requested_scope` is what a person or the trigger first asked for.
@@ -37,10 +37,11 @@ from guards.core.request_record import (
     with_request,
 )
 from guards.core.requests.baseline import predates_baseline
+from guards.core.requests.left_pools import has_only_left_work, with_left_pools
 from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.parameters import Parameters, Scope
+from guards.parameters import Parameters, Scope, scope_of_pool_name
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts
 
@@ -59,6 +60,7 @@ def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
     Once the rollout is complete, the request is dropped, so that it cannot justify a run for a later change.
     """
     snapshot = poll.snapshot
+    record = with_left_pools(poll, record)
     if has_work_left(poll):
         waiting_since = record.waiting_since or snapshot.server_time
         return replace(record, waiting_since=waiting_since)
@@ -86,12 +88,16 @@ def arguments_of_next_run(
     if request and not _allows_another_run(request, record, snapshot, lease_state):
         return None
 
-    if starts is BackstopStarts.ALL and _is_a_new_change(poll, record) and _can_start_unattended(poll):
+    if has_only_left_work(poll, record):
+        return None
+
+    is_interrupted = record.run_ending in HARMLESS_ENDINGS
+    may_widen = starts is BackstopStarts.ALL and not (request and request.pool_names and is_interrupted)
+    if may_widen and _is_a_new_change(poll, record) and _can_start_unattended(poll):
         return _arguments_for_a_change(poll, record)
-    if request and record.run_ending in HARMLESS_ENDINGS:
-        scope = _scope_to_continue(poll, request)
-        if scope:
-            return {**request.submission.arguments, "scope": scope.value}
+    if request and is_interrupted and (scope := _scope_to_continue(poll, request)):
+        names = [name for name in request.pool_names if scope in (Scope.ALL, scope_of_pool_name(name))]
+        return {**request.submission.arguments, "scope": scope.value} | ({"pools": ",".join(names)} if names else {})
     return None
 
 

@@ -36,6 +36,7 @@ from guards.core.request_record import (
 from guards.core.requests.baseline import is_before
 from guards.core.requests.blocked_sync import with_blocked_sync_advice
 from guards.core.requests.continuation import have_specs_settled
+from guards.core.requests.left_pools import pools_to_resume
 from guards.core.requests.machine_problems import UNREACHABLE_CAUSE, describe_problems, find_machine_problems
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.reminders import BackstopNotice, announced_causes
@@ -184,7 +185,7 @@ def waiting_work_notice(
     if problems and _has_just_been_stopped(poll, record):
         return None
 
-    next_run = _predict_next_run(poll, lease_state)
+    next_run = _predict_next_run(poll, lease_state, pools_to_resume(poll, record))
     idle_state = _describe_idle_state(poll, record, next_run)
     replacement_texts = _describe_open_replacements(poll)
 
@@ -218,7 +219,7 @@ def waiting_work_notice(
     causes = (*problems, *_refusal_causes(next_run))
     findings = (with_blocked_sync_advice(poll, finding) if is_new_change else finding, *next_run.findings)
     if is_stopped and problems:  # ending the stop must not pass for the remedy of a machine
-        findings = tuple(map(without_ordinary_run, findings))
+        findings = tuple(without_ordinary_run(poll, finding) for finding in findings)
     findings = findings_with_start(poll, predict_start(poll, record, lease_state), findings)
     is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
     return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
@@ -262,16 +263,17 @@ def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
     return not have_specs_settled(snapshot) and waiting_time < _START_GRACE
 
 
-def _predict_next_run(poll: Poll, lease_state: LeaseState) -> _NextRun:
+def _predict_next_run(poll: Poll, lease_state: LeaseState, pools: tuple[str, ...] = ()) -> _NextRun:
     """Evaluate preflight for a run that covers the work left, and acknowledges any failure of the last run."""
     needs_acknowledgement = any(check_last_run(poll, lease_state))
     arguments = {
-        "scope": scope_for_next_run(poll),
         "acknowledge": needs_acknowledgement,
         "repair": False,
         "repair_machines": (),
     }
-    next_poll = replace(poll, parameters=poll.parameters.model_copy(update=arguments))
+    next_poll = replace(
+        poll, parameters=poll.parameters.with_scope(scope_for_next_run(poll), pools).model_copy(update=arguments)
+    )
     result = preflight(next_poll, lease_state, newer_run=None, holder=None)
     return _NextRun(next_poll, needs_acknowledgement, can_start=result.exit is Exit.DONE, findings=result.findings)
 

@@ -176,7 +176,7 @@ def _work_in_progress_finding(poll: Poll) -> Finding:
     """Describe what is still going on in a cluster that preflight neither refuses nor finds converged."""
     scopes = poll.scopes_with_pools
     open_replacements = replacements_to_await(poll, scopes[-1])
-    causes = list(describe_unfinished(poll.snapshot, scopes))
+    causes = list(describe_unfinished(poll.snapshot, scopes, poll.pools))
     causes += [f"{replacement} is open" for replacement in open_replacements]
     if needs_last_survey(poll):
         causes.append("no run has confirmed yet that the workloads work after the rollout")

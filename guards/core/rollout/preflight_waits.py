@@ -23,6 +23,7 @@ from guards.core.rollout.rules.budget import control_plane_violations, find_budg
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
 from guards.core.rollout.rules.down_machines import check_budget_left, may_recover
 from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.named_pools import check_pool_names
 from guards.core.rollout.rules.requirements import check_configuration, check_provider, check_remediation_support
 from guards.core.rollout.rules.scaling import may_be_scaling
 from guards.core.rollout.tracking.connectivity import (
@@ -42,7 +43,7 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
 
     Preflight waits only if the sole problem is a machine state that may be temporary, such as a scale-up in progress.
     """
-    if replace_refusals(poll):
+    if replace_refusals(poll) or any(check_pool_names(poll)):
         return None
     at_rest = poll.snapshot.cluster.control_plane_initialized and has_nothing_to_do(poll) and not poll.parameters.repair
     if _has_lasting_refusal(poll, lease_state, at_rest=at_rest):

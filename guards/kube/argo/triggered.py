@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from guards.kube.access import ARGO_GROUP, WORKFLOW
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
-from guards.parameters import Scope
+from guards.parameters import Scope, smallest_scope
 from guards.shared.naming import WORKFLOW_TEMPLATE, instance_labels, run_metadata
 
 TRIGGER_ARGUMENTS = ("clusterName", "clusterNamespace", "tcpGeneration")
@@ -31,6 +31,9 @@ def build_run_workflow(
     `arguments` take their defaults from the WorkflowTemplate.
     """
     scope = arguments.get("scope", Scope.ALL.value)
+    if scope == Scope.ALL and (pool_names := arguments.get("pools", "").replace(",", " ").split()):
+        scope = smallest_scope(pool_names).value  # so that Argo skips the step of a scope without a named pool
+        arguments = {**arguments, "scope": scope}
     metadata = run_metadata(arguments["clusterName"], arguments["clusterNamespace"], scope)
     metadata["labels"] |= instance_labels(instance_id)
     return {

@@ -270,6 +270,7 @@ def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_to
         paused_object_names=_name_paused_objects(deployment, *sets),
         unfinished_reasons=machine_sets.find_unfinished_reasons(deployment, sets, owners.outdated),
         machine_sets=tuple(_sets_oldest_first(deployment, owners)),
+        topology_name=deployment.topology_name,
         is_topology_managed=cluster_topology is not None and bool(deployment.topology_name),
         pending_upgrade_message=pending_upgrade,
         infrastructure_provider=(

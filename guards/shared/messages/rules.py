@@ -17,7 +17,7 @@ RuleId = Literal[
     # BUDGET_RULES
     "G1", "G2", "G3", "G4", "G5", "G6",
     # REFUSAL_RULES
-    "max-surge", "max-unavailable", "strategy", "control-plane-size", "provider", "has-pools", "paused", "hold",
+    "max-surge", "max-unavailable", "strategy", "control-plane-size", "provider", "has-pools", "pool", "paused", "hold",
     "parallel-deployments", "shared-budget", "budget-left", "deleting", "fence", "last-run", "stopped",
     "not-requested", "health-check", "stuck-after", "replicas", "identity",
     # REMEDIATION_RULES
@@ -106,6 +106,7 @@ REFUSAL_RULES = {
     "strategy": RuleTraits(),  # a pool has a strategy that the run cannot supervise
     "control-plane-size": RuleTraits(),
     "provider": RuleTraits(),  # the control plane's provider does not fit the settings
+    "pool": RuleTraits(),  # `--pool` names no gated pool
     "has-pools": RuleTraits(),  # the run's scope has no supported pool
     "paused": RuleTraits(
         waits_after_spec_change=True,  # pausing is itself a change of the spec

@@ -949,3 +949,12 @@ def test_data_is_the_only_invariant_of_a_renewal() -> None:
 
 def test_data_raises_no_alarm_at_the_renewal_of_a_permit_whose_machine_is_already_deleting() -> None:
     assert violated_at_renewal(objecting("cp-1", cp="old+deleting old old"), CP_1) == set()
+
+
+@pytest.mark.parametrize(
+    ("new", "pools", "expected"),
+    [(WORKER, "w", set()), (WORKER, "x", {"target"}), (CP_1, "w", {"target"}), (CP_1, "control-plane,w", set())],
+)
+def test_target_is_in_a_pool_that_the_run_names(new: Permit, pools: str, expected: set[str]) -> None:
+    outdated = {"cp": OLD} if new is CP_1 else {"w": OLD}
+    assert violated(new, pools=pools, **outdated) == expected

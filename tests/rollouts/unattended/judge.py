@@ -6,6 +6,7 @@
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
 5. A stop holds. `stop_judges` has that rule.
 6. Scaling the control plane releases no worker commit. `worker_judge` has that rule.
+7. A pool that `--pool` has left waits for a person. `pool_judge` has that rule.
 """
 
 import re
@@ -13,13 +14,14 @@ from collections import Counter
 from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
-from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge
+from tests.rollouts.unattended.pool_judge import PoolJudge
+from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge, covers
 from tests.rollouts.unattended.worker_judge import WorkerJudge
 from tests.support.rollouts.lab import DAY, HOUR
 from tests.support.simulator import permit_edits
 
 ACCIDENTS = ("lost-pod", "full")
-OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope"}
+OF_ONE_RUN = {"workflow_name", "workflow_uid", "tcp_generation", "acknowledge", "repair_machines", "scope", "pools"}
 """A request has the specs of its scope only, so a continuation can narrow that, but not widen it."""
 OF_THE_TEMPLATE = {"windows", "deadline"}
 
@@ -38,6 +40,7 @@ class RequestJudge:
         self.request: Request | None = None
         self.stops = StopJudge(site)
         self.workers = WorkerJudge(site)
+        self.pools = PoolJudge(site)
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -84,14 +87,16 @@ class RequestJudge:
     def forgot(self) -> None:
         self.request = None
         self.stops.forgot()
+        self.pools.forgot()
         self.has_new_commit |= self.site.seconds - self._committed_at < DAY
 
     def began(self, run) -> None:
         self.stops.began(run)
         self.workers.began(run)
+        self.pools.began(run)
         if run.retried_at is not None or (run.creator in PEOPLE and self.stops.is_older(run)):
             return
-        specs = {name: spec for name, spec in self.specs().items() if run.parameters.covers(self.site.pool(name).scope)}
+        specs = {name: spec for name, spec in self.specs().items() if covers(run, self.site.pool(name))}
         self.allowed[run.name] = {}
         if run.creator == "backstop":
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
@@ -140,6 +145,7 @@ class RequestJudge:
     def _check_grants(self) -> None:
         site = self.site
         self.stops.follow()
+        self.pools.follow()
         for grant in site.grants[self._grants :]:
             self._grants += 1
             self._waits_since, self.last_change = None, site.seconds
@@ -153,6 +159,7 @@ class RequestJudge:
             assert is_asked_for, f"nobody asked for {grant.machines}"
             self.stops.check(grant)
             self.workers.check(grant)
+            self.pools.check(grant)
 
     def check(self) -> None:
         machines = [(machine.name, machine.is_reported_ready()) for machine in self.site.machines()]

@@ -24,6 +24,10 @@ BESIDE_A_HELD_WORKER = (
     "stop_command", "stop_after_machine", *STOPS_AT_RISK, "argo_retry", "control_plane_scaling", "revert", "lost_pod",
     "submit", "submit_one_scope", "repair", "new_control_plane", "restore", "provider_upgrade",
 )  # fmt: skip
+BESIDE_NAMED_POOLS = (
+    "lost_pod", "full_workflow", "killed_pod", "control_plane_scaling", "replay", "restore", "repair", "retry",
+    "argo_retry", "resubmit", "revert", "submit_pools",
+)  # fmt: skip
 NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
 
@@ -33,7 +37,7 @@ def event(method):
 
 
 class Sequence:
-    def __init__(self, seed: int, **settings: str) -> None:
+    def __init__(self, seed: int, **settings: object) -> None:
         self.random = Random(seed)
         self.pick = self.random.choice
         starts = self.pick((None, "lost-events", "continue", "continue", "all", "all"))
@@ -66,6 +70,21 @@ class Sequence:
         names = ["death_during_a_replacement", *(self.pick(BESIDE_A_HELD_WORKER) for _ in range(3))]
         self._play(getattr(Sequence, name) for name in names)
 
+    def play_pool_by_pool(self) -> None:
+        """Roll out some pools of a commit, with a stop, a commit and a failure in the middle. It needs a pool x."""
+        stop = self.pick(("stop", "stop_command", "lost_pod"))
+        commit = self.pick(("new_control_plane", "worker_commit_during_a_run", "version_bump"))
+        middle = [stop, commit, self.pick(("failing_machine", "slow_host")), self.pick(BESIDE_NAMED_POOLS)]
+        self.random.shuffle(middle)
+        self.site.push("w", "x")
+        names = [each for name in middle for each in ("submit_pools", name)]
+        self._play(getattr(Sequence, name) for name in names)
+
+    def submit_pools(self) -> None:
+        if not self.site.unfinished:
+            pools = self.pick(("w", "w", "x", "control-plane,w", "control-plane"))
+            self.site.submit(self.pick(("person", "person", "workflow")), pools=pools, acknowledge="true")
+
     def death_during_a_replacement(self) -> None:
         site = self.site
         add_health_check(site, "w", {"cluster.x-k8s.io/deployment-name": "w"}, 120)
@@ -85,7 +104,7 @@ class Sequence:
             for happen in events:
                 site.note(f"EVENT {happen.__name__} ({site.starts}, {site.provider})")
                 happen(self)
-                site.idle(self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
+                site.idle(5 if happen is Sequence.submit_pools else self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
             site.idle(1.5 * DAY)
         finally:
             site.end_processes()

@@ -11,6 +11,13 @@ def has_passed_preflight(run) -> bool:
     return any(node["templateName"] == "preflight" and node["phase"] == "Succeeded" for node in run.nodes.values())
 
 
+def covers(run, pool) -> bool:
+    """Return whether the run was asked to roll out the pool."""
+    names = run.parameters.pools
+    is_named = ("control-plane" if pool.scope == "control-plane" else pool.name) in names
+    return is_named if names else run.parameters.covers(pool.scope)
+
+
 def _only_finishes_a_machine(run) -> bool:
     return run.record.annotations.get(STOP_AFTER_MACHINE) == run.name
 
@@ -33,7 +40,7 @@ class StopJudge:
 
     1. `stop` always counts. Argo's Stop, Terminate and Delete count once the run has passed preflight.
     2. A person's run that passes preflight ends the stop for its scope. It does for the other scope too, if nothing is
-       outdated, pending or paused there.
+       outdated, pending or paused there. One with `--pool` ends it for those pools, or for all if the others are so.
     3. Commits, repairs, retries and `stop --after-machine` end none.
     4. A run that was created before a stop ends none and takes no machine. Neither does one that Argo has retried.
     5. Nothing else is a stop, so no run fails with `[stopped]` unless there is one.
@@ -44,13 +51,14 @@ class StopJudge:
         self.stopped_scopes = set()
         self.possibly_stopped_scopes = set()
         """Also those about which the rule says nothing, as after a Terminate during preflight."""
+        self._named_since = set()
         self._run, self._may_end_stop = None, False
         self._possibly_stopped_at = -1.0
         self._older_runs = set()
 
     def stopped(self) -> None:
         self.stopped_scopes, self.possibly_stopped_scopes = set(SCOPES), set(SCOPES)
-        self._run = None
+        self._run, self._named_since = None, set()
         self._older_runs = set(self.site.runs)
 
     def forgot(self) -> None:
@@ -79,7 +87,10 @@ class StopJudge:
         site = self.site
         if scope not in self.possibly_stopped_scopes:
             return
-        pools = [] if run.parameters.covers(scope) else [pool for pool in site.pools() if pool.scope == scope]
+        pools = [pool for pool in site.pools() if pool.scope == scope and not covers(run, pool)]
+        if run.parameters.pools:
+            self._named_since |= {pool.name for pool in site.pools() if covers(run, pool)}
+            pools = pools and [pool for pool in site.pools() if not covers(run, pool)]
         is_outdated = any(not machine.up_to_date for pool in pools for machine in site.machines(pool))
         if is_outdated or any(map(site.is_paused, pools)):
             return
@@ -97,7 +108,7 @@ class StopJudge:
         return run in self._older_runs
 
     def is_stopped(self, pool: str) -> bool:
-        return self.site.pool(pool).scope in self.stopped_scopes
+        return self.site.pool(pool).scope in self.stopped_scopes and pool not in self._named_since
 
     def check(self, grant) -> None:
         run = _run_of(self.site, grant)

@@ -21,3 +21,11 @@ def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):
     play(sequence)
     assert all(removal.permitted for removal in sequence.site.judge.removals.values())
     assert not sequence.site.etcd_quorum_lost
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_judge_accepts_a_rollout_that_goes_pool_by_pool(seed):
+    sequence = Sequence(seed, workers={"w": 2, "x": 2})
+    sequence.play_pool_by_pool()
+    assert all(removal.permitted for removal in sequence.site.judge.removals.values())
+    assert not sequence.site.etcd_quorum_lost

@@ -75,6 +75,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         execute: The `@script` hooks that do their real work, as with `run_hook`.
         faults: What goes wrong.
         pools: Sizes by pool name, or for `control-plane`. To add a worker pool, also list those of the config.
+            To roll out only some pools, set `pools` in `parameters`.
         changed: The pools that the upgrade changes. Default: all in the run's scope.
         approve_after: How long a person takes to approve. With None, nobody does.
         start: When the run starts, with a time zone. Default: Monday, 5 January 2026, 00:00 UTC.

@@ -109,7 +109,7 @@ def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Fi
         yield _refusal(f"{pool} has more machines than it wants, {no_successor}", wait)
     if pool.scope is Scope.WORKERS:
         for blocker in find_creation_blockers(poll, with_successor_version(pool, machine)):
-            roll_out = new_run_remedy(commands.cli(poll, "submit"), text="roll out the pending change instead")
+            roll_out = new_run_remedy(commands.submit_everything(poll), text="roll out the pending change instead")
             yield _refusal(f"{machine.name} would get no successor: {blocker.text}", roll_out)
 
 

@@ -32,8 +32,8 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("strategy", pool.unsupported_strategy_reason, remedies=(fix_strategy,))
     if is_covered_by_override(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
-    if not poll.parameters.covers(pool.scope):
-        submit = commands.submit(poll, scope=pool.scope)
+    if not poll.covers(pool):
+        submit = commands.submit_wider(poll, pool) if poll.parameters.pools else commands.submit(poll, scope=pool.scope)
         yield Finding("scope", "not in this run's scope", remedies=(new_run_remedy(submit),))
     if poll.run_state.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
         start_again = new_run_remedy(commands.submit(poll))
@@ -53,9 +53,12 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
         remedy = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
-    if poll.is_unrequested(request.pool):
-        text = "its change waits for `submit`, because the edit that started this run replaces no control-plane machine"
-        yield Finding("new-run", text, remedies=(new_run_remedy(commands.submit(poll)),))
+    if poll.is_unrequested(request.pool) and not is_named:
+        why = "the edit that started this run replaces no control-plane machine"
+        if request.pool.name in poll.run_state.workflow.left_pool_names:
+            why = "a run with --pool has left it out"
+        remedy = new_run_remedy(commands.submit_after_stop(poll))
+        yield Finding("new-run", f"its change waits for `submit`, because {why}", remedies=(remedy,))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names
     if paused:

@@ -86,7 +86,11 @@ def _broken_successor_goes_first(request: PermitRequest) -> Iterator[Finding]:
     for other in poll.snapshot.pools:
         if fault_rank(poll, other) < rank:
             names = join_machine_names(broken_outdated_workers(poll, other))
-            yield Finding("order", f"{other} goes first, because a workload is broken on {names}")
+            text = f"{other} goes first, because a workload is broken on {names}"
+            if other in poll.unnamed_pools:
+                yield Finding("new-run", text, remedies=(new_run_remedy(commands.submit_wider(poll, other)),))
+            else:
+                yield Finding("order", text)
 
 
 def _has_work_left(poll: Poll, pool: Pool) -> bool:
@@ -119,10 +123,10 @@ def _unsettled_control_plane_holds(poll: Poll) -> Iterator[Finding]:
 def control_plane_run_holds(poll: Poll) -> Iterator[Finding]:
     """Ask for another run if the control plane needs permits, and this run covers only the workers."""
     for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
-        if poll.parameters.covers(pool.scope):
+        if poll.covers(pool):
             continue  # this run grants its permits
         if predict_removals(poll, pool) and not is_gate_open(poll.snapshot, pool):
-            remedy = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
+            remedy = new_run_remedy(commands.submit_wider(poll, pool))
             yield Finding("new-run", f"{pool} must roll first", remedies=(remedy,))
 
 
@@ -134,9 +138,8 @@ def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
     """
     if has_new_template(request.poll, request.pool):
         submit_command = commands.submit_for_pool(request.poll, request.pool)
-        needs_control_plane_run = any(control_plane_run_holds(request.poll))
-        if needs_control_plane_run:
-            submit_command = commands.submit(request.poll, scope=Scope.ALL)
+        if hold := next(control_plane_run_holds(request.poll), None):
+            submit_command = hold.remedies[0].command
         yield Finding("new-run", "its template changed during this run", remedies=(new_run_remedy(submit_command),))
 
 

@@ -91,7 +91,7 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
     """Return the number of machines that the run has yet to replace in each pool, in rollout order."""
     counts = {}
     for pool in pools_in_order(poll):
-        if not poll.parameters.covers(pool.scope):
+        if not poll.covers(pool):
             continue
         # A ClusterClass gives the workers their new version only after the control plane.
         count = pool.replicas if pool.pending_upgrade_message else len(outdated_machines_in(poll.snapshot, pool))

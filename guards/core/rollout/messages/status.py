@@ -6,6 +6,7 @@ The first says what the run will replace, and what it does not check. It is a li
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.explain.gate_summary import summarize_gate
 from guards.core.explain.storage_setup import upcoming_storage_failures
@@ -14,6 +15,7 @@ from guards.core.gate.machines.damage import damaged_uids
 from guards.core.model import Machine
 from guards.core.poll import UPDATE_SETTLE_TIME, Poll
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
+from guards.core.rollout.rules.named_pools import describe_pools_left
 from guards.core.rollout.rules.outlook import has_permits_or_hooks_left
 from guards.core.rollout.rules.waiting import end_of_step_waits, replacements_to_await
 from guards.core.rollout.tracking.completion import (
@@ -43,6 +45,8 @@ def describe_rollout(poll: Poll) -> str:
     for pool in poll.skipped_pools:
         if poll.is_stopped(pool) and is_outdated(poll.snapshot, pool):
             parts.append(f"{pool} stays stopped")
+        elif pool in poll.unnamed_pools and is_outdated(poll.snapshot, pool):
+            parts.append(f"{pool} stays held")
         elif poll.is_unrequested(pool) and is_outdated(poll.snapshot, pool):
             parts.append(f"{pool} waits for `submit`")
     if poll.parameters.enforce:
@@ -84,7 +88,7 @@ def _distinct_reasons(outdated: list[Machine]) -> list[str]:
 
 def _describe_awaited_state(poll: Poll) -> str:
     """Describe what a run waits for if it has no machine to replace."""
-    unfinished = "; ".join(describe_unfinished(poll.snapshot, poll.scopes_with_pools))
+    unfinished = "; ".join(describe_unfinished(poll.snapshot, poll.scopes_with_pools, poll.pools))
     if unfinished:
         return unfinished
     if is_cluster_unreachable(poll.snapshot):
@@ -144,18 +148,24 @@ def no_workers_note(poll: Poll) -> list[str]:
 
 
 def describe_success(poll: Poll, scope: Scope) -> str:
-    """Say how many machines are up to date, and which OnDelete pools still keep outdated ones."""
+    """Say how many machines are up to date, and which pools still keep outdated ones."""
     parts = [describe_up_to_date(poll, scope)]
     if scope is Scope.WORKERS:
-        parts += describe_on_delete_pools(poll.snapshot)
+        parts += describe_on_delete_pools(replace(poll.snapshot, pools=poll.pools))
+    if poll.scopes_with_pools[-1:] == (scope,):
+        parts += describe_pools_left(poll)
     return "; ".join(parts)
 
 
 def describe_up_to_date(poll: Poll, scope: Scope) -> str:
     """Return the clause with which the status message of a successful step begins."""
-    count = sum(pool.replicas - pool.manual_delete_count for pool in poll.snapshot.pools_in_scope(scope))
+    pools = [pool for pool in poll.snapshot.pools_in_scope(scope) if pool not in poll.unnamed_pools]
+    count = sum(pool.replicas - pool.manual_delete_count for pool in pools)
     keeps_outdated = scope is Scope.WORKERS and describe_on_delete_pools(poll.snapshot)
-    return f"{scope}: {'' if keeps_outdated else 'all '}{count} machines are up to date, available and stable"
+    machines = f"{'' if keeps_outdated else 'all '}{count} machines"
+    if scope is Scope.WORKERS and poll.unnamed_pools:
+        machines += f" of {join_truncated(pool.name for pool in pools)}"
+    return f"{scope}: {machines} are up to date, available and stable"
 
 
 def describe_final_wait(poll: Poll, scope: Scope) -> str:

@@ -11,6 +11,7 @@ a queued one pass and a repair run have rules of their own. For any other, these
 2. The next pool is blocked by a rule that waiting cannot satisfy.
 3. Workers are missing until the control plane is upgraded, and this run does not cover the control plane.
 4. The run waits for the replacement of a failed machine, which only another run may permit.
+5. A ClusterClass upgrades a pool first that the run does not name.
 
 `step` is the scope of the calling step. The workers' step comes last, so it stands for the whole run.
 """
@@ -28,8 +29,10 @@ from guards.core.gate.machines.removals import Removal, is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
 from guards.core.gate.replacements.records import retried_records
+from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.rollout.rules.named_machine import is_ending_unreplaced, unreplaced_finding
+from guards.core.rollout.rules.named_pools import find_awaited_upgrade
 from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.rollout.rules.stopping import (
     completed_stop_finding,
@@ -67,7 +70,7 @@ def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding |
 
     if any(count_blocked_replicas(poll, pool) for pool in poll.pools):
         return next(control_plane_run_holds(poll), None)
-    return next(_findings_for_awaited_repairs(poll, next_plan), None)
+    return next(_findings_for_awaited_repairs(poll, next_plan), None) or find_awaited_upgrade(poll)
 
 
 def dead_end_findings(poll: Poll) -> list[Finding]:
@@ -119,14 +122,14 @@ def _findings_for_awaited_repairs(poll: Poll, next_plan: PoolGatePlan | None) ->
             continue
         for removal in pool_plan.removals:
             has_priority = bool(removal.machines) and precedes_control_plane(poll, pool_plan.pool, removal)
-            if has_priority and _waits_for_repair(poll, next_plan, removal):
-                remedy = new_run_remedy(commands.submit(poll, scope=Scope.ALL))
+            if has_priority and _waits_for_repair(poll, next_plan, pool_plan.pool, removal):
+                remedy = new_run_remedy(commands.submit_wider(poll, pool_plan.pool))
                 yield Finding(
                     "new-run", f"{removal} must be replaced first", pool_plan.pool.reference, remedies=(remedy,)
                 )
 
 
-def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, repair: Removal) -> bool:
+def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, pool: Pool, repair: Removal) -> bool:
     """Return whether the run waits for this repair. `next_plan` is None if the run has finished all its pools.
 
     For example, a run covers only the control plane, and a failed worker uses up a budget that the whole cluster
@@ -143,7 +146,8 @@ def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, repair: Remova
     if rule == "replacement":  # the next pool waits for an earlier replacement to complete
         return takes_only_failed_successors(poll, repair)
     # A failed machine of another scope uses this pool's budget only if the whole cluster shares one.
-    return rule == "budget" and poll.parameters.budget_scope is BudgetScope.CLUSTER
+    shares_budget = poll.parameters.budget_scope is BudgetScope.CLUSTER
+    return rule == "budget" and (shares_budget or (pool in poll.unnamed_pools and next_plan.pool.scope is pool.scope))
 
 
 def check_retry_names(poll: Poll) -> Iterator[Finding]:
@@ -174,7 +178,7 @@ def _find_impossible_retry(poll: Poll) -> Finding | None:
     for pool_plan in plan(poll):
         if not any(is_named_retry(poll, pool_plan.pool, removal) for removal in pool_plan.removals):
             continue
-        if not poll.parameters.covers(pool_plan.pool.scope):
+        if not poll.covers(pool_plan.pool):
             reason = f"{pool_plan.pool} is not in this run's scope"
         elif waits_for_control_plane(poll.snapshot, pool_plan.pool):
             reason = "Cluster API creates no successor until the control plane has its new version"

@@ -24,7 +24,7 @@ def has_repairs(poll: Poll) -> bool:
     hook is ready to run, or if an outdated machine is not Ready.
     """
     for pool_plan in plan(poll):
-        if not poll.parameters.covers(pool_plan.pool.scope):
+        if not poll.covers(pool_plan.pool):
             continue
         if any(removal.keeps_availability for removal in pool_plan.removals):
             return True
@@ -42,7 +42,7 @@ def has_permits_or_hooks_left(poll: Poll) -> bool:
     """
     if poll.run_state.workflow.is_stopping and completed_stop_finding(poll):
         return True  # a stopped run must not succeed while a removal is still held
-    return has_due_after_hooks(poll) or any(poll.parameters.covers(pool_plan.pool.scope) for pool_plan in plan(poll))
+    return has_due_after_hooks(poll) or any(poll.covers(pool_plan.pool) for pool_plan in plan(poll))
 
 
 def scopes_with_work(poll: Poll) -> set[Scope]:

@@ -104,7 +104,7 @@ def operator_needed_finding(poll: Poll) -> Finding | None:
         if wait.rule == "deadlock":  # the step has already been found idle with work left
             return _with_repair_remedies(poll, Finding(wait.rule, wait.reason))
 
-    pool_plans = [pool_plan for pool_plan in plan(poll) if poll.parameters.covers(pool_plan.pool.scope)]
+    pool_plans = [pool_plan for pool_plan in plan(poll) if poll.covers(pool_plan.pool)]
     if any(_proceeds_without_operator(poll, pool_plan) for pool_plan in pool_plans):
         return None
     if stuck_deletion := next(find_stuck_deletions(poll), None):
@@ -172,7 +172,7 @@ def describe_next_step(poll: Poll) -> Finding:
     down = [machine for machine in unavailable if machine.uid in damaged_uids(poll)]
     if not down:
         state = "nothing is left to repair"
-    elif all(poll.parameters.covers(machine.scope) for machine in down):
+    elif all(machine in poll.machines for machine in down):
         state = f"{names_with_verb(down)} still down, and no removal is pending"
     else:
         state = f"{names_with_verb(down)} still down, and no removal is pending in the scope of this run"

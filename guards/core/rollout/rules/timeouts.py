@@ -93,7 +93,8 @@ def _pause_findings(poll: Poll) -> list[Finding]:
     A workers-only run also waits for a paused control plane, so that is included.
     """
     if Scope.WORKERS in poll.scopes:
-        poll = replace(poll, parameters=poll.parameters.model_copy(update={"scope": Scope.ALL}))
+        pools = poll.parameters.pools and (Scope.CONTROL_PLANE, *poll.parameters.pools)
+        poll = replace(poll, parameters=poll.parameters.with_scope(Scope.ALL, pools))
     if not poll.paused_objects:
         return []
     return [Finding("paused", f"the paused {join_truncated(poll.paused_objects)} to be resumed")]

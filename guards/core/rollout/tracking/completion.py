@@ -47,7 +47,8 @@ def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     if poll.parameters.repair:
         return _repairs_left(poll, scopes)
     skipped_uids = {pool.uid for pool in poll.skipped_pools}
-    order = sorted(pools_in_order(poll), key=lambda pool: pool.uid in skipped_uids)
+    pools = [pool for pool in pools_in_order(poll) if pool not in poll.unnamed_pools]
+    order = sorted(pools, key=lambda pool: pool.uid in skipped_uids)
     return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
 
 
@@ -58,7 +59,7 @@ def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     queued = {pool_plan.pool.uid for pool_plan in plan(poll)}
     reasons = []
     pools = chain.from_iterable(snapshot.pools_in_scope(scope) for scope in scopes)
-    for pool in _sort_stuck_first(snapshot, pools):
+    for pool in _sort_stuck_first(snapshot, (pool for pool in pools if pool not in poll.unnamed_pools)):
         machines = snapshot.machines_in_pool(pool)
         lacks_machines = len(machines) + count_blocked_replicas(poll, pool) < pool.replicas
         is_changing = any(machine in machines for machine in changing_machines)
@@ -107,7 +108,7 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
 def describe_unfinished(snapshot: Snapshot, scopes: Iterable[Scope], order: Sequence[Pool] = ()) -> list[str]:
     """Return the reasons why the rollout of `scopes` is unfinished. Empty if it is finished.
 
-    A scope that has no pools always counts as unfinished. `order`, if given, lists the pools in rollout order.
+    A scope that has no pools always counts as unfinished. `order`, if given, lists the pools that count.
     """
     scopes = tuple(scopes)
     reasons = [f"{scope}: no pool found" for scope in scopes if not snapshot.pools_in_scope(scope)]

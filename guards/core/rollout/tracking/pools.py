@@ -81,7 +81,7 @@ def _first_pin(poll: Poll, pool: Pool, *, is_any_replacing: bool) -> PinnedPool:
     """
     is_first_poll = not poll.run_state.pinned_pools
     is_idle = not is_replacing(poll, pool)
-    may_be_reason_for_run = is_first_poll and poll.parameters.covers(pool.scope) and not is_any_replacing
+    may_be_reason_for_run = is_first_poll and poll.covers(pool) and not is_any_replacing
     may_be_scaling_up = is_idle and not may_be_reason_for_run
     unfilled_replicas = _count_unfilled_replicas(poll, pool)
     return replace(
@@ -132,7 +132,7 @@ def _accept_spec_changes(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> Pinned
     """Copy the settings that may change into the pin. Only a difference from the pin ends the run."""
     if is_pool_outside_rollout(poll, pool_pin):
         return replace(pool_pin, replicas=pool.replicas, strategy=pool.strategy)
-    if poll.parameters.enforce or not poll.parameters.covers(pool.scope):
+    if poll.parameters.enforce or not poll.covers(pool):
         return replace(pool_pin, replicas=pool.replicas)
     return pool_pin
 

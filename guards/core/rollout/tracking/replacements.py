@@ -103,7 +103,7 @@ def updated_paces(stored: Mapping[str, ReplacementDurations], poll: Poll) -> dic
     """
     began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     paces = dict(stored)
-    finished_scopes = [scope for scope in poll.scopes if not describe_unfinished(poll.snapshot, (scope,))]
+    finished_scopes = [scope for scope in poll.scopes if not describe_unfinished(poll.snapshot, (scope,), poll.pools)]
 
     for pool in poll.pools:
         new_machines = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.created_at >= began_at]
