@@ -52,7 +52,7 @@ freed-host:
     `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
-    `verify` also reports a gate that git does not sync together with its pools.
+    `verify` also reports a gate that git does not sync together with its pools, and `plan` warns of a pool that becomes exempt.
   do: Follow the message, or run `capi-rollout doctor`. With Argo CD, [commit the gate's Applications](install.md#with-argo-cd).
     **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
 heartbeat:
@@ -588,11 +588,14 @@ talos-patch:
   do: Correct the [patch](configuration.md#talos-patches), or leave out the empty list.
 talos-version:
   means: "`talosVersion` is malformed, or the versions of Kubernetes, the installer and `talosVersion` do not fit together. The tag also
-    reports a patch that pins a Kubernetes component to another version, or names an installer although `imageFactory` is set."
-  do: Choose versions from the support matrix of Talos, or correct the image in the named patch.
+    reports a patch that pins a Kubernetes component to another version, or names an installer although `imageFactory` is set.
+    It warns of a changed `talosVersion`, with which new machines get other defaults than the running ones."
+  do: Choose versions from the support matrix of Talos, or correct the image in the named patch. **If `talosVersion` is v1.2 or older,
+    keep it.** A newer one leaves out the key with which the cluster's Secrets are encrypted.
 teardown:
   means: The commit would destroy machines without a rollout. It removes or powers off a host, removes a Namespace or CRD that machines
-    need, or removes a cluster together with its protection. The tag also warns of new host labels that leave a pool too few hosts.
+    need, or removes a cluster together with its protection. The tag also warns of a pool that is scaled to zero,
+    and of new host labels that leave a pool too few hosts.
   do: Undo that change, or remove the machines in an earlier commit. Moving an object to another Application or Kustomization counts as
     removing it, so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). **The gate cannot stop these changes, and
     they can wipe several hosts at once.**

@@ -34,12 +34,8 @@ def manifests_stay_old(successor: Successor) -> Iterator[RuleFinding]:
     config = successor.talos_config
     if config is None:
         return
-    earlier_configs = [member.config for member in successor.members or ()]
-    if successor.before_change:
-        earlier_configs.append(successor.before_change.talos_config)
-
     edits: dict[str, YamlNode | None] = {}
-    for earlier in filter(None, earlier_configs):
+    for earlier in successor.earlier_talos_configs:
         edits.update(_ignored_edits(replace(successor, bootstrap=earlier), successor))
     if not edits:
         return

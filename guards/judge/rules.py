@@ -78,6 +78,7 @@ COMPARISON_RULES = (
     *GATE_VERSION_RULES,
     ETCD_RULE,
     Rule(manifests_stay_old, precondition_id="talos-config", verify_id="no-effect"),
+    Rule(talos_versions.talos_version_changed, precondition_id="talos-config", verify_id="talos-version"),
     Rule(kubeadm.provider_too_old, precondition_id="version-skew", verify_id="provider-version"),
 )
 """The rules that can find more if they know the pool before the change."""

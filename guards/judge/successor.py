@@ -166,6 +166,14 @@ class Successor:
         return self.bootstrap if self.uses_talos else None
 
     @property
+    def earlier_talos_configs(self) -> list[ConfigObject]:
+        """The configurations of the running control-plane machines, and the pool's own before a commit."""
+        configs = [member.config for member in self.members or ()]
+        if self.before_change:
+            configs.append(self.before_change.talos_config)
+        return [config for config in configs if config]
+
+    @property
     def kubeadm_config(self) -> ConfigObject | None:
         """The KubeadmConfig, if the pool has one and it is at hand."""
         return self.bootstrap if self.bootstrap_kind == "KubeadmConfig" else None

@@ -37,6 +37,8 @@ _VERSIONS_WITH_NEW_DOCUMENTS = ((1, 12), (1, 14))
 
 Source: talos/pkg/machinery/config/contract.go.
 """
+_FIRST_VERSION_WITH_SECRETBOX = (1, 3)
+"""From this talosVersion on, a generated configuration has a secretbox key in place of the AES-CBC key."""
 _TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 
 
@@ -131,6 +133,30 @@ def talos_version_format(successor: Successor) -> Iterator[RuleFinding]:
     if not (isinstance(yaml_node.value, str) and _TALOS_VERSION_FORMAT.match(yaml_node.value)):
         text = "talosVersion is not a version such as v1.12, so a new machine gets no configuration; correct it in git"
         yield RuleFinding(RuleLevel.ERROR, config, yaml_node, text)
+
+
+def talos_version_changed(successor: Successor) -> Iterator[RuleFinding]:
+    """Warn of a new `talosVersion`, with which the provider generates other defaults for a running cluster."""
+    config = successor.talos_config
+    if config is None or not is_generated(config):
+        return
+    declared = declared_talos_version(successor)
+    earlier_configs = filter(is_generated, successor.earlier_talos_configs)
+    earlier_versions = [declared_talos_version(replace(successor, bootstrap=earlier)) for earlier in earlier_configs]
+    for earlier in dict.fromkeys(earlier_versions):
+        if earlier == declared:
+            continue
+        old, new = (format_minor_version(version) if version else "its default" for version in (earlier, declared))
+        text = f"talosVersion changes from {old} to {new}, so new machines get other defaults than the running ones"
+        if successor.is_control_plane and _encrypts_with_aes_cbc(earlier) != _encrypts_with_aes_cbc(declared):
+            text += ", including another encryption key, with which they cannot read the cluster's Secrets"
+        remedy = "keep the value with which the cluster was created, or compare both with talosctl gen config"
+        node = find_talos_version_node(successor) or config.spec
+        yield RuleFinding(RuleLevel.WARNING, config, node, text, remedy=remedy)
+
+
+def _encrypts_with_aes_cbc(version: MinorVersion | None) -> bool:
+    return version is not None and version < _FIRST_VERSION_WITH_SECRETBOX
 
 
 def talos_older_than_its_configuration(successor: Successor) -> Iterator[RuleFinding]:

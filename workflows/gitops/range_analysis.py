@@ -28,15 +28,16 @@ from workflows.gitops.changes.enforced import (
     read_list_parameter,
     read_run_parameters,
 )
-from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolReduction
-from workflows.gitops.changes.removals import find_pool_reductions
+from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolGrowth, PoolReduction
+from workflows.gitops.changes.removals import find_pool_growths, find_pool_reductions
 from workflows.gitops.changes.replacements import find_replaced_pools
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
 from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.git_range import find_uncommitted_manifests, open_git_range
 from workflows.gitops.inputs import may_have_unread_manifests
+from workflows.gitops.notices.deleted_pools import emptied_pool_notices
 from workflows.gitops.notices.findings import collect_findings
-from workflows.gitops.notices.gate_changes import report_gate_changes
+from workflows.gitops.notices.gate_changes import new_exemption_notices, report_gate_changes, report_new_exemptions
 from workflows.gitops.notices.missing_templates import MissingTemplate, find_missing_templates
 from workflows.gitops.notices.objections import (
     ChangesByCluster,
@@ -69,10 +70,13 @@ __all__ = [
     "CommitUnavailable",
     "NoPoolsError",
     "PoolChange",
+    "PoolGrowth",
     "PoolReduction",
     "RangeAnalysis",
     "analyze_git_range",
     "delayed_worker_notices",
+    "emptied_pool_notices",
+    "new_exemption_notices",
     "with_live_protection_notices",
 ]
 
@@ -88,6 +92,8 @@ class RangeAnalysis:
     """The affected clusters that are gated, each with its order of worker pools (`workerOrder`)."""
     reductions_by_cluster: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
     """The pools that the commits scale down, delete or drop from the applied manifests, by cluster."""
+    growths_by_cluster: dict[ClusterKey, list[PoolGrowth]] = field(default_factory=dict)
+    """The pools that the commits scale up or add, by cluster."""
     unevaluated_by_cluster: dict[ClusterKey, list[str]] = field(default_factory=dict)
     """For each cluster, the changes that may replace machines but that `plan` could not evaluate.
 
@@ -190,7 +196,7 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
     # 3. Find the changes whose effect is unknown.
     tracer = _trace_changed_files(trees, machine_changes, base_revision)
     # This adds a doubt to `tracer` for each removed gate, so it must run before the findings are collected.
-    gate_notices = list(report_gate_changes(after, before, tracer))
+    gate_notices = [*report_gate_changes(after, before, tracer), *report_new_exemptions(after, before)]
 
     missing_templates = list(find_missing_templates(after, before, rollouts))
     relevant_findings, unrelated_finding_count = collect_findings(tracer, base_revision, rollouts, missing_templates)
@@ -204,6 +210,7 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
         notices=sort_by_severity((*notices, *gate_notices)),
         worker_order_by_gated_cluster=coverage.gated_clusters,
         reductions_by_cluster=reductions,
+        growths_by_cluster=find_pool_growths(after, before),
         unevaluated_by_cluster=_doubt_names_by_cluster(tracer.doubts),
         exempt_pools_by_cluster=coverage.exempt_pools,
         unchecked_templates=_unchecked_templates_by_cluster(missing_templates),

@@ -12,7 +12,13 @@ from typing import TypeVar
 from guards.core.model import ClusterFacts, MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.parameters import Parameters, Scope
-from workflows.gitops.range_analysis import ClusterKey, PoolChange, RangeAnalysis, with_live_protection_notices
+from workflows.gitops.range_analysis import (
+    ClusterKey,
+    PoolChange,
+    PoolGrowth,
+    RangeAnalysis,
+    with_live_protection_notices,
+)
 from workflows.live.gate import exempt_deployment_names
 from workflows.plan.preview import RunPreview
 
@@ -92,10 +98,20 @@ def add_range_analysis(preview: RunPreview, analysis: RangeAnalysis, snapshot: S
         preview,
         revision_range=analysis.revision_range,
         git_notices=with_live_protection_notices(snapshot, reductions, analysis.notices),
+        pool_growths=tuple(_live_growths(analysis, snapshot)),
         other_cluster_pool_names=tuple(_pools_outside_cluster(analysis, snapshot)),
         unevaluated_changes=tuple(dict.fromkeys(unevaluated)),
         breaks_gate=any(gap.contradicts_config for gap in gaps),
     )
+
+
+def _live_growths(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterator[PoolGrowth]:
+    """Yield the pools that the commits enlarge, counted from the live size where the snapshot has the pool."""
+    live_sizes = {(pool.kind, pool.name): pool.replicas for pool in snapshot.pools}
+    for growth in select_for_cluster(analysis.growths_by_cluster, snapshot.cluster):
+        live_size = live_sizes.get((growth.kind, growth.name), growth.machine_count)
+        if live_size < growth.replicas:
+            yield replace(growth, machine_count=live_size)
 
 
 def _unevaluated_changes(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterator[str]:

@@ -6,10 +6,11 @@ from collections.abc import Iterator
 from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.output.screen import LEVEL_MARKS
-from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans
 from workflows.plan.summaries import (
+    describe_addition,
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -51,7 +52,8 @@ def _cluster_blocks(plan: Plan) -> Iterator[list[str]]:
         yield [_escape(", ".join(facts))]
 
     rows = [_pool_row(pool) for pool in plan.pools]
-    rows += [_removal_row(removal) for removal in plan.removals]
+    rows += [_resizing_row(removal, describe_removal(removal)) for removal in plan.removals]
+    rows += [_resizing_row(addition, describe_addition(addition)) for addition in plan.additions]
     if rows:
         yield _table(("pool", "machines", "because"), rows)
 
@@ -65,8 +67,8 @@ def _pool_row(pool: PoolPlan) -> str:
     return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(reasons))
 
 
-def _removal_row(removal: PoolRemoval) -> str:
-    return _row(_escape(f"{removal.kind} {removal.name}"), describe_removal(removal), _escape(removal.why))
+def _resizing_row(pool: PoolRemoval | PoolAddition, description: str) -> str:
+    return _row(_escape(f"{pool.kind} {pool.name}"), description, _escape(pool.why))
 
 
 def _notice_lines(notice: Insight) -> Iterator[str]:

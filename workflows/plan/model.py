@@ -27,6 +27,7 @@ class PoolPlan(Document):
     name: str
     scope: Scope
     replicas: int
+    """Without the machines that the commits add."""
     why: tuple[str, ...]
     """The reasons for replacement, combined over all the pool's machines."""
     machines: tuple[Going, ...]
@@ -71,6 +72,17 @@ class PoolRemoval(Document):
     why: str
 
 
+class PoolAddition(Document):
+    """A pool that the commits scale up or add."""
+
+    kind: str
+    name: str
+    scope: Scope
+    added: int
+    """The number of machines that will be added. Each needs a free host."""
+    why: str
+
+
 class Plan(Document):
     """The rollout plan for one cluster."""
 
@@ -103,6 +115,7 @@ class Plan(Document):
     gate: GateStatus | None = None
     """The gate's state, as `status` reports it. None in watch mode or if no cluster was queried."""
     removals: tuple[PoolRemoval, ...] = ()
+    additions: tuple[PoolAddition, ...] = ()
     unread: tuple[str, ...] = ()
     """Objects or changes that may replace further machines but could not be evaluated."""
     not_checked: tuple[str, ...] = ()
@@ -124,7 +137,7 @@ class Commits(Document):
     exit: int
     """The exit code of the `plan` command. It is 3 if the rollout is not feasible."""
     clusters: tuple[Plan, ...]
-    """The clusters that have machines to replace or remove."""
+    """The clusters that have machines to replace, remove or add."""
     insights: tuple[Insight, ...]
     unread: tuple[str, ...] = ()
     """Changes that may replace machines but that `plan` could not evaluate.

@@ -14,7 +14,7 @@ from workflows.live.insight import Insight
 from workflows.live.situation import Situation
 
 if TYPE_CHECKING:  # `doctor` imports this module, and does not need the analysis of git
-    from workflows.gitops.range_analysis import PoolChange, PoolReduction
+    from workflows.gitops.range_analysis import PoolChange, PoolGrowth, PoolReduction
 
 _DEFAULT_DEADLINE = parse_duration(RUN_DEADLINE)
 
@@ -39,6 +39,8 @@ class RunPreview:
     other_cluster_pool_names: tuple[str, ...] = ()  # the pools of other Clusters that the commits change too
     credential_expires_at: datetime | None = None  # of the caller's client certificate
     pool_reductions: "tuple[PoolReduction, ...]" = ()  # in the live cluster, or by the commits
+    pool_growths: "tuple[PoolGrowth, ...]" = ()  # by the commits
+    requested_exempt: tuple[str, ...] = ()  # the pools that the local config file exempts
     unevaluated_changes: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     run_timeout: timedelta = _DEFAULT_DEADLINE

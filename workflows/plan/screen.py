@@ -10,9 +10,10 @@ from textwrap import wrap
 from guards.core.wording import format_count
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import StyledLine, render_notice
-from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.summaries import (
+    describe_addition,
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -51,7 +52,9 @@ def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[Style
         for pool in plan.pools:
             yield _pool_lines(pool, width)
         for removal in plan.removals:
-            yield _removal_lines(removal, width)
+            yield _resizing_lines(removal, describe_removal(removal), width)
+        for addition in plan.additions:
+            yield _resizing_lines(addition, describe_addition(addition), width)
 
     now = document.looked_at if isinstance(document, Plan) else None
     for notice in collapse_repeated_notices(document):
@@ -90,9 +93,9 @@ def _header_lines(plan: Plan, width: int) -> Iterator[StyledLine]:
     yield from _wrap(format_headline(plan), width)
 
 
-def _removal_lines(removal: PoolRemoval, width: int) -> Iterator[StyledLine]:
-    yield from _wrap(f"{removal.kind} {removal.name}: {describe_removal(removal)}", width, "bold")
-    yield from _reason_lines([removal.why], width)
+def _resizing_lines(pool: PoolRemoval | PoolAddition, description: str, width: int) -> Iterator[StyledLine]:
+    yield from _wrap(f"{pool.kind} {pool.name}: {description}", width, "bold")
+    yield from _reason_lines([pool.why], width)
 
 
 def _pool_lines(pool: PoolPlan, width: int) -> Iterator[StyledLine]:

@@ -8,6 +8,7 @@ headline gives the verdict, then the effects, then the limits of the prediction:
 It draws on these fields:
 
 - `pools` have machines to replace, and `removals` are pools that are scaled down, deleted or no longer applied.
+- `additions` are pools that are scaled up or new.
 - `hosts` are the hosts that the commits remove or power off.
 - `unread` lists changes that may replace machines, but could not be evaluated. With any of them, the headline must not
   claim that nothing is replaced.
@@ -22,7 +23,7 @@ from guards.core.verdict import Decision
 from guards.core.wording import format_count, join_truncated
 from guards.parameters import Scope
 from workflows.live.output.screen import format_rough_duration
-from workflows.plan.model import Commits, Plan, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
 
 ON_DELETE = "OnDelete"
 _CANNOT_TELL = "cannot tell whether machines are replaced"
@@ -86,7 +87,7 @@ def format_headline(plan: Plan) -> str:
     may_start = not plan.decision or plan.decision == Decision.ROLL  # an offline plan has no decision
     is_rolling = bool(plan.pools) and may_start
     is_feasible = _is_feasible(plan)
-    if is_feasible and not is_rolling and not plan.removals:
+    if is_feasible and not is_rolling and not plan.removals and not plan.additions:
         if plan.unread:  # `plan.sentence` ignores these changes, and would read as an all-clear
             return f"{_CANNOT_TELL}{unread}"
         return plan.sentence + _unrendered_charts_suffix(plan)
@@ -132,6 +133,10 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
     if on_delete_counts:
         yield f"{format_count(sum(on_delete_counts), 'machine')} outdated until you delete them"
     yield from _removal_effects(plan.removals)
+    if plan.additions:
+        if plan.unread and not (plan.pools or plan.removals):
+            yield _CANNOT_TELL
+        yield f"{format_count(sum(addition.added for addition in plan.additions), 'machine')} to add"
     if plan.hosts:
         yield _describe_lost_hosts(plan)
 
@@ -172,6 +177,10 @@ def describe_removal(removal: PoolRemoval) -> str:
     if removal.deleted == 0:
         return "no longer applied"
     return f"{removal.deleted} of {removal.machines} deleted"
+
+
+def describe_addition(addition: PoolAddition) -> str:
+    return f"{addition.added} added, which needs {format_count(addition.added, 'free host')}"
 
 
 def describe_pool_rollout(pool: PoolPlan) -> str:

@@ -51,7 +51,7 @@ def with_kubeadm(rule: str, level: str, config: dict[str, Any]) -> Commit:
 
 
 CLOUD = "{extraArgs: {cloud-provider: external}}"
-TESTED_ELSEWHERE = {"provider_too_old", "etcd_too_old", "manifests_stay_old"}
+TESTED_ELSEWHERE = {"provider_too_old", "etcd_too_old", "manifests_stay_old", "talos_version_changed"}
 """The rules that these commits cannot show. The first needs a kubeadm control plane (test_kubeadm.py), and the others
 the machines' earlier configuration (tests/workflows/plan/test_talos_upgrades.py).
 """

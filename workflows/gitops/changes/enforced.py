@@ -25,7 +25,7 @@ def find_gated_clusters(
     If the commits themselves turn on the gate for a cluster, it is left out: its rollout could start before its
     gate is installed. So is a cluster whose gate misses a pool. `gaps` has the clusters to consider.
     """
-    gated_throughout = _clusters_with_gate(after) & _clusters_with_gate(before)
+    gated_throughout = clusters_with_gate(after) & clusters_with_gate(before)
     worker_orders = {}
     for cluster_key in gaps:
         if cluster_key in gated_throughout and not any(gap.contradicts_config for gap in gaps[cluster_key]):
@@ -59,7 +59,7 @@ def late_gate_notices(
             yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
 
 
-def _clusters_with_gate(tree: Tree) -> set[ClusterKey]:
+def clusters_with_gate(tree: Tree) -> set[ClusterKey]:
     cluster_keys = set()
     for applier, manifest in tree.checked_objects:
         is_cluster_or_pool = manifest.is_kind(CLUSTER) or manifest.kind in POOL_KINDS

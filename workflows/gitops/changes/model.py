@@ -1,4 +1,4 @@
-"""What a git range does to the pools of a cluster: it replaces their machines, or reduces their number."""
+"""What a git range does to the pools of a cluster: it replaces their machines, or changes their number."""
 
 from dataclasses import dataclass, field
 
@@ -37,6 +37,21 @@ class PoolChange:
     """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
     successor: Successor | None = field(default=None, compare=False, repr=False)
     """For a control plane, its next machine after the commit."""
+
+
+@dataclass(frozen=True, slots=True)
+class PoolGrowth:
+    """A pool that a commit scales up, or adds to a cluster."""
+
+    kind: str
+    name: str
+    scope: Scope
+    machine_count: int  # before the commit
+    replicas: int
+
+    @property
+    def added_count(self) -> int:
+        return self.replicas - self.machine_count
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Detect the machines that a commit deletes without replacing them.
+"""Detect the machines that a commit deletes without replacing them, and those that it adds.
 
 A commit can scale a pool down, drop it from the applied manifests, or tear its cluster down.
 
@@ -23,7 +23,7 @@ from guards.shared.located import YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.changes.model import ClusterKey, PoolGrowth, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import is_control_plane_machine
 from workflows.gitops.clusters import topology
@@ -73,6 +73,29 @@ def find_pool_reductions(after: Tree, before: Tree) -> dict[ClusterKey, list[Poo
         by_pool = {(reduction.kind, reduction.name): reduction for reduction in reductions}
         by_cluster[cluster_key] = sorted(by_pool.values(), key=lambda reduction: (reduction.scope, reduction.name))
     return by_cluster
+
+
+def find_pool_growths(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolGrowth]]:
+    """Return the pools that are scaled up or new, by cluster.
+
+    A cluster without a pool in the earlier commit is left out, because it may only be new to git.
+    """
+    old_manifests = {id(change.after[1]): change.before[1] for change in pair_with_base_objects(after, before)}
+    known_clusters = {key for key, pools in _group_pools_by_cluster(before).items() if pools}
+    growths = []
+    for applier, manifest in after.checked_objects:
+        if not pruned.has_machines(manifest):
+            continue
+        cluster_key = cluster_key_of(after, (applier, manifest))
+        old_manifest = old_manifests.get(id(manifest))
+        if old_manifest is None and cluster_key not in known_clusters:
+            continue
+        old_pools = _declared_pools(old_manifest) if old_manifest else {}
+        for key, pool in _declared_pools(manifest).items():
+            old_count = old_pools[key].replicas if key in old_pools else 0
+            if old_count is not None and pool.replicas is not None and pool.replicas > old_count:
+                growths.append((cluster_key, PoolGrowth(pool.kind, pool.name, pool.scope, old_count, pool.replicas)))
+    return group_pairs(growths)
 
 
 def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolReduction]]:

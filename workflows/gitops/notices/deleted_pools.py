@@ -1,6 +1,6 @@
-"""Report the pools that a commit deletes as a whole, and advise how to keep them."""
+"""Report the pools that a commit deletes as a whole or scales to zero, and advise how to keep them."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
@@ -29,6 +29,19 @@ def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -
                 rule=teardown.RULE,
                 what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
                 impact=f"{advice_to_keep_pool(deleted_pools[0])}.",
+            )
+
+
+def emptied_pool_notices(reductions: Iterable[PoolReduction]) -> Iterator[Insight]:
+    """Warn of each worker pool that stays, but loses all its machines. For a control plane, that is an error."""
+    for reduction in reductions:
+        is_emptied = reduction.remaining_count == 0 and not reduction.deletes_pool
+        if is_emptied and reduction.scope is Scope.WORKERS:
+            yield Insight(
+                level=Level.WARNING,
+                rule=teardown.RULE,
+                what=f"{reduction.kind} {reduction.name} is scaled to zero",
+                impact="All its machines are deleted and none returns, so data that only they have is lost.",
             )
 
 

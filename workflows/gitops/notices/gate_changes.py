@@ -1,16 +1,17 @@
-"""Report a range that installs or removes the gate of a cluster.
+"""Report a range that installs or removes the gate of a cluster, or exempts a pool from it.
 
 In git, a cluster has a gate if an active ValidatingAdmissionPolicyBinding refers to its RolloutPermit. A commit that
 removes the binding touches no pool, but it releases any rollout that the gate is holding at that moment.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from guards.shared.naming import permit_name
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.model import Doubt
+from workflows.gitops.changes.enforced import clusters_with_gate, read_list_parameter, read_run_parameters
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import bound_permit_name, explain_inactive_binding
@@ -58,6 +59,28 @@ def report_gate_changes(after: Tree, before: Tree, tracer: ChangeTracer) -> Iter
                 is_always_reported=True,
             )
             tracer.add_doubt(doubt, parts)
+
+
+def report_new_exemptions(after: Tree, before: Tree) -> Iterator[Insight]:
+    """Warn of each pool that the range exempts from a gate that held it before."""
+    for cluster in sorted(clusters_with_gate(before)):
+        if not read_run_parameters(before, cluster):
+            continue  # which pools were exempt is unknown
+        old, new = (read_list_parameter(tree, cluster, "exempt") for tree in (before, after))
+        yield from new_exemption_notices(cluster.cluster_name, old, new)
+
+
+def new_exemption_notices(cluster_name: str, old: Collection[str], new: Iterable[str]) -> Iterator[Insight]:
+    """Warn of each pool that is among the `new` exempt pools, but not the `old` ones."""
+    for pool in new:
+        if pool not in old:
+            yield Insight(
+                level=Level.WARNING,
+                rule=RULE,
+                what=f"{cluster_name}: {pool} becomes exempt from the gate",
+                impact="Cluster API then replaces its machines without permits, checks or hooks, including any that "
+                "the gate holds now.",
+            )
 
 
 def _active_gates(tree: Tree) -> Iterator[tuple[_GateKey, list[Object]]]:

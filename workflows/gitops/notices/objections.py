@@ -18,7 +18,7 @@ from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_etcd_member_notices
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices import protection
-from workflows.gitops.notices.deleted_pools import deleted_pool_notices
+from workflows.gitops.notices.deleted_pools import deleted_pool_notices, emptied_pool_notices
 from workflows.gitops.notices.rolling import STRATEGY_RULE_IDS, object_name_of
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
@@ -138,6 +138,8 @@ def _protection_and_deletion_notices(
         if rejections:  # the machines stay, so a notice that they are deleted would be wrong
             del admitted_reductions[cluster_key]
     yield from deleted_pool_notices(admitted_reductions)
+    for cluster_key in sorted(admitted_reductions):
+        yield from emptied_pool_notices(admitted_reductions[cluster_key])
 
 
 def _control_plane_size_errors(after: Tree, reductions: dict[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:

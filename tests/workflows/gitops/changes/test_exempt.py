@@ -90,3 +90,18 @@ def test_plan_treats_max_surge_one_as_an_error_only_if_no_other_pool_changes_in_
     after = {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")} if others else newer("workers", text=text)
     found = of_files(change(tmp_path, text, after))
     assert (found.exit, [each.level for each in found.insights if each.rule == "max-surge"]) == (code, [level])
+
+
+@pytest.mark.parametrize(("old", "new", "count"), [({}, WORKERS, 1), ({}, {"controlPlane": True}, 1), (WORKERS, {}, 0)])
+def test_plan_warns_of_a_commit_that_exempts_a_pool(tmp_path: Path, old: dict, new: dict, count: int) -> None:
+    found = of_files(change(tmp_path, with_template(GATED, old), {"lab/all.yaml": with_template(GATED, new)}))
+    assert [(each.rule, each.level) for each in found.insights] == [("gate", "warning")] * count
+
+
+@pytest.mark.parametrize(("installed", "count"), [("", 1), ("workers/homelab-workers", 0)])
+def test_plan_warns_of_a_pool_that_only_the_local_file_exempts(installed: str, count: int) -> None:
+    mode = DetectedMode(is_enforcing=True, installed_parameters=parameters(exempt=installed))
+    live = replace(reader(Person(cluster="homelab", enforce=True)), mode=mode)
+    live.poller.observer.parameters = mode.resolve_parameters(parameters())
+    plan = build_live_plan(preview_run(live, parameters(exempt="workers/homelab-workers")))
+    assert sum("becomes exempt" in each.what for each in plan.insights) == count
