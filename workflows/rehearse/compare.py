@@ -45,7 +45,8 @@ def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehear
     watch.simulation.advance(chart_seconds - watch_run.simulated_seconds)
     enforce.simulation.advance(chart_seconds - enforce_run.simulated_seconds)
     lines = _chart_lines(
-        ChartSide(watch_run, watch_recorder.frames()), ChartSide(enforce_run, enforce_recorder.frames())
+        ChartSide(watch_run, watch_recorder.frames(watch_run.lines)),
+        ChartSide(enforce_run, enforce_recorder.frames(enforce_run.lines)),
     )
     return "".join(f"{line.rstrip()}\n" for line in lines), enforce_run
 

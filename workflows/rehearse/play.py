@@ -14,7 +14,7 @@ from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
-from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst
+from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst, peak_unavailable
 from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check, simulated_preconditions
 from workflows.rehearse.workflow import SimulatedWorkflow
 
@@ -50,6 +50,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
     workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
     result = workflow.run()
 
+    frames = recorder.frames(workflow.log_lines)
     copies = None
     if simulation.volume:
         copies = Copies(fewest=simulation.volume.lowest_copy_count, wanted=simulation.volume.desired_copy_count)
@@ -67,10 +68,10 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         commands=result.commands,
         simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),
         requests=simulation.request_count,
-        worst={scope: Worst(**peak) for scope, peak in peaks.items()},
+        worst={scope: Worst(**peak, down=peak_unavailable(frames, scope)[0]) for scope, peak in peaks.items()},
         lines=workflow.log_lines,
         copies=copies,
-        frames=recorder.frames(),
+        frames=frames,
         sync_period=prepared.parameters.sync_period,
     )
 
@@ -154,7 +155,7 @@ def format_flags(values: Mapping[str, str]) -> list[str]:
 
 
 def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
-    """Start to count the most machines of each scope that are deleting, not Ready or down at once.
+    """Start to count the most machines of each scope that are deleting or not Ready at once.
 
     The simulation updates the returned counters after every event.
     """
@@ -167,7 +168,6 @@ def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
             not_ready = sum(not machine.is_reported_ready() for machine in machines)
             peak["deleting"] = max(peak["deleting"], deleting)
             peak["not_ready"] = max(peak["not_ready"], not_ready)
-            peak["down"] = max(peak["down"], simulation.count_down_replicas(scope))
 
     simulation.event_callbacks.append(measure)
     return peaks

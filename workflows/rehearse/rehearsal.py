@@ -1,23 +1,27 @@
 """The result of one simulated run: the document that `rehearse -o json` prints and that all views are rendered from.
 
-Each of its frames shows one moment, with a slot for each server: its original Machine, its current Machine and its
-downtime. The frames record the simulation's true state, not what the workflow's steps observe.
+Each of its frames shows one moment, with a slot for each original Machine: its current successor and its downtime.
+The frames record the simulation's true state, not what the workflow's steps observe.
 """
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import pairwise
+from typing import NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from guards.core.history import Event
+from guards.core.history import Event, ReplacementChanged
 from guards.simulator.conditions import WAITING_FOR_HOOK
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 
 READY = "Ready"
+EMPTY = "empty"
+REMOVED = "removed"  # by a scale-down, so that no successor is due
 WHOLE_CLUSTER = ""  # in place of a scope, selects both the control plane and the workers
 _STATE_BY_DELETION_REASON = {"DrainingNode": "draining", WAITING_FOR_HOOK: "held"}
 
@@ -48,7 +52,7 @@ class Worst(_Model):
     deleting: int = 0
     not_ready: int = 0
     down: int = 0
-    """The largest number of machines that were really out of service at the same time."""
+    """The most machines that were really out of service together, without those that scaling adds or removes."""
 
 
 class Copies(_Model):
@@ -66,10 +70,10 @@ class Copies(_Model):
 
 @dataclass(frozen=True, slots=True)
 class ServerSlot:
-    """The state of one physical server during a simulated rollout. Times are simulated seconds since the first poll."""
+    """The state of one Machine and then of its successors. Times are simulated seconds since the first poll."""
 
     scope: str
-    original_machine_name: str  # the Machine on this server when the run began
+    original_machine_name: str  # the Machine that existed when the run began
     latest_machine_name: str
     state: str = READY  # of the latest Machine, such as Ready, draining or booting
     first_down_at: float | None = None  # when the server first went out of service
@@ -92,6 +96,13 @@ class Frame:
 
     elapsed_seconds: float
     slots: tuple[ServerSlot, ...]
+    missing_replicas: Mapping[str, int]
+    """By scope, how many fewer machines serve than its pools ask for."""
+
+    def count_down(self, scope: str = WHOLE_CLUSTER) -> int:
+        """Return how many machines are down. One that a scale-down removes, or a scale-up adds, does not count."""
+        down = Counter(slot.scope for slot in self.slots if slot.state != READY and slot.is_in_scope(scope))
+        return sum(min(count, self.missing_replicas[slot_scope]) for slot_scope, count in down.items())
 
 
 class Rehearsal(_Model):
@@ -129,42 +140,78 @@ class Rehearsal(_Model):
         return f"{self.arguments} --seed {self.seed}"
 
 
+class _MachineState(NamedTuple):
+    name: str
+    scope: str
+    server_address: str
+    state: str
+
+
+class _Moment(NamedTuple):
+    machines: tuple[_MachineState, ...]
+    missing_replicas: dict[str, int]
+
+
 class FrameRecorder:
-    """A recorder that saves the state of all simulated servers, as a Frame, whenever one of them changes."""
+    """A recorder that saves the state of all simulated machines whenever one of them changes."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
-        self._slots: dict[str, ServerSlot] = {}
-        for machine in simulation.machines():
-            slot = ServerSlot(
-                scope=machine.pool.scope, original_machine_name=machine.name, latest_machine_name=machine.name
-            )
-            self._slots[machine.server_address] = slot
         self._began = simulation.engine.elapsed_seconds
-        self._frames = [Frame(0.0, tuple(self._slots.values()))]
+        self._moments = [(0.0, self._observe())]
         simulation.event_callbacks.append(self._record_change)
 
     @property
     def _now(self) -> float:
         return self._simulation.engine.elapsed_seconds - self._began
 
+    def _observe(self) -> _Moment:
+        machines = tuple(
+            _MachineState(machine.name, machine.pool.scope, machine.server_address, _describe_state(machine))
+            for machine in self._simulation.machines()
+        )
+        replicas = Counter[str]()
+        for pool in self._simulation.pools():
+            replicas[pool.scope] += pool.replicas
+        return _Moment(machines, replicas - Counter(machine.scope for machine in machines if machine.state == READY))
+
     def _record_change(self) -> None:
-        now = self._now
-        by_server = {machine.server_address: machine for machine in self._simulation.machines()}
-        slots = {server: _update_slot(slot, by_server.get(server), now) for server, slot in self._slots.items()}
-        if slots != self._slots:
-            self._slots = slots
-            self._frames.append(Frame(now, tuple(slots.values())))
+        moment = self._observe()
+        if moment != self._moments[-1][1]:
+            self._moments.append((self._now, moment))
 
-    def frames(self) -> tuple[Frame, ...]:
-        """Return the recorded frames, followed by one for the current time."""
-        return (*self._frames, Frame(self._now, tuple(self._slots.values())))
+    def frames(self, log: Iterable[Line]) -> tuple[Frame, ...]:
+        """Return a frame for each change, followed by one for the current time.
+
+        A new Machine takes the slot of the predecessor that the run's `log` names, or else that of its server.
+        """
+        events = [line.event for line in log if isinstance(line.event, ReplacementChanged)]
+        predecessors = {event.successor: event.name for event in events}
+        originals = self._moments[0][1].machines
+        slots = [ServerSlot(machine.scope, machine.name, machine.name) for machine in originals]
+        index_by_server = {machine.server_address: index for index, machine in enumerate(originals)}
+        index_by_name = {machine.name: index for index, machine in enumerate(originals)}
+
+        frames: list[Frame] = []
+        for now, moment in self._moments:
+            occupants = {}
+            for machine in moment.machines:
+                index = index_by_name.get(predecessors.get(machine.name, machine.name))
+                index = index_by_server.get(machine.server_address) if index is None else index
+                if index is not None:
+                    occupants[index_by_name.setdefault(machine.name, index)] = machine
+            slots = [_update_slot(slot, occupants.get(index), moment, now) for index, slot in enumerate(slots)]
+            frames.append(Frame(now, tuple(slots), moment.missing_replicas))
+        return (*frames, replace(frames[-1], elapsed_seconds=self._now))
 
 
-def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) -> ServerSlot:
-    """Return the server's new state. `machine` is the Machine that occupies it now, if any."""
-    state = _describe_state(machine)
-    name = machine.name if machine else slot.latest_machine_name
+def _update_slot(slot: ServerSlot, machine: _MachineState | None, moment: _Moment, now: float) -> ServerSlot:
+    """Return the slot's new state. `machine` is the Machine that occupies it now, if any."""
+    if machine:
+        name, state = machine.name, machine.state
+    else:
+        is_awaited = moment.missing_replicas[slot.scope] and slot.state != REMOVED
+        name, state = slot.latest_machine_name, EMPTY if is_awaited else REMOVED
     if (state, name) == (slot.state, slot.latest_machine_name):
         return slot
     updated = replace(slot, latest_machine_name=name, state=state)
@@ -179,9 +226,7 @@ def _update_slot(slot: ServerSlot, machine: MachineRecord | None, now: float) ->
     )
 
 
-def _describe_state(machine: MachineRecord | None) -> str:
-    if machine is None:
-        return "empty"
+def _describe_state(machine: MachineRecord) -> str:
     if machine.is_serving:
         return READY
     if machine.deleted is not None:
@@ -195,7 +240,7 @@ def peak_unavailable(frames: Iterable[Frame], scope: str = WHOLE_CLUSTER) -> tup
     """Return the peak number of servers that were down at once, and the total seconds spent at that peak."""
     seconds_by_count: dict[int, float] = {0: 0.0}
     for frame, next_frame in pairwise(frames):
-        down = sum(slot.state != READY and slot.is_in_scope(scope) for slot in frame.slots)
+        down = frame.count_down(scope)
         seconds_by_count[down] = seconds_by_count.get(down, 0.0) + next_frame.elapsed_seconds - frame.elapsed_seconds
 
     # A count that lasted no time at all is not a peak.

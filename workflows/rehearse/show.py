@@ -10,7 +10,7 @@ from threading import Event
 from typing import TYPE_CHECKING, NamedTuple
 
 from guards.core.history import Ended, FindingReported
-from workflows.rehearse.rehearsal import READY, Frame, Line, Rehearsal, ServerSlot, peak_unavailable
+from workflows.rehearse.rehearsal import READY, REMOVED, Frame, Line, Rehearsal, ServerSlot, peak_unavailable
 from workflows.terminal import program
 
 if TYPE_CHECKING:
@@ -183,7 +183,7 @@ def _title_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
 
 
 def render_table(frame: Frame, width: int) -> Iterator[StyledLine]:
-    """Yield the lines of the `rehearse` table, with one row per physical server.
+    """Yield the lines of the `rehearse` table, with one row per original machine.
 
     If `width` is too small, shorten each new machine's name to its number, then drop the DOWN AT column.
     """
@@ -209,6 +209,9 @@ def _build_row(slot: ServerSlot, now: float, *, shorten_successor: bool) -> Summ
     """Return a server's row. While it is down, the READY AT column shows its state."""
     if slot.first_down_at is None:
         return SummaryRow(" ", slot.original_machine_name)
+    if slot.state == REMOVED:
+        down_at = _format_hours_minutes(slot.first_down_at)
+        return SummaryRow(" ", slot.original_machine_name, down_at=down_at, ready_at=REMOVED)
     if slot.latest_machine_name == slot.original_machine_name:
         successor = ""
     elif shorten_successor:

@@ -52,7 +52,9 @@ def test_table_is_redrawn_progressively_on_a_terminal() -> None:
 def test_long_successor_name_is_shortened_to_fit_the_table() -> None:
     """A table of 100 columns fits the old and new machine's names at 30 characters each, but not at 31."""
     for length, successor in ((28, f"{'w' * 28}-3"), (29, "…-3")):
-        frame = Frame(60.0, (ServerSlot("workers", f"{'w' * length}-1", f"{'w' * length}-3", "booting", 0.0),))
+        frame = Frame(
+            60.0, (ServerSlot("workers", f"{'w' * length}-1", f"{'w' * length}-3", "booting", 0.0),), {"workers": 1}
+        )
         rows = [row for row, _ in render_table(frame, MAX_WIDTH)]
         assert f"  {successor}  " in rows[1]
         assert max(map(len, rows)) <= MAX_WIDTH

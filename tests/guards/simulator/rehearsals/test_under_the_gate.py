@@ -7,12 +7,14 @@ from functools import cache
 
 import pytest
 
+from guards.core.history import ReplacementChanged
 from guards.simulator.rehearsals.catalogue import FAULTS
 from guards.simulator.rehearsals.scenarios import SCENARIOS
 from tests.guards.simulator.rehearsals.played import by_default
 from tests.support.simulator.rehearsals import example
 from workflows.rehearse.choices import print_scenarios, scenario_names
 from workflows.rehearse.own import FAULTS_BY_RULE
+from workflows.rehearse.play import rehearse_scenario
 from workflows.rehearse.rehearsal import peak_unavailable
 from workflows.rehearse.show import format_timeline, render_summary
 from workflows.terminal.console import OutputFormat
@@ -68,3 +70,17 @@ def test_enforce_flag_puts_a_scenario_of_watch_mode_under_the_gate(name: str) ->
 def test_remediation_of_the_listed_kind_completes_the_rollout(name: str) -> None:
     acts = [line.text for line in by_default(name).lines if "[act]" in line.text]
     assert any("delet" in text for text in acts) == (name == "delete-after-reboot")
+
+
+@pytest.mark.parametrize("seed", [0, 1])
+def test_table_and_log_agree_on_a_scale_down(seed: int) -> None:
+    played = rehearse_scenario("scaled", seed)
+    assert played.worst["workers"].down == peak_unavailable(played.frames, "workers")[0] == 1
+
+    closed = [line.event for line in played.lines if isinstance(line.event, ReplacementChanged) and not line.event.open]
+    in_table = {
+        slot.original_machine_name: "" if slot.state == "removed" else slot.latest_machine_name
+        for slot in played.frames[-1].slots
+        if slot.scope == "workers"
+    }
+    assert in_table == {event.name: event.successor for event in closed}
