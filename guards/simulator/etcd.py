@@ -4,8 +4,8 @@ Leader election and membership changes need a quorum of voters, and follow etcd'
 etcd v3.6, server/etcdserver/server.go, mayAddMember and mayRemoveMember.
 
 A new control-plane machine first joins as a *learner*, which has no vote (`join`), and later becomes a *voter*
-(`promote`). Its member ends in one of three ways: it leaves by itself (`leave`), a peer removes it (`remove`), or the
-provider finds it left over (`remove_unknown_members`).
+(`promote`). Its member ends in one of four ways: it leaves by itself (`leave`), a peer removes it (`remove`), the
+provider finds it left over (`remove_unknown_members`), or a Talos machine of the same name joins.
 
 The first loss of quorum is recorded, so that `was_quorum_lost_by` can tell whether a client caused it, for example by
 rebooting one of three voters after another had crashed.
@@ -80,10 +80,14 @@ class Etcd:
     def join(self, machine: MachineRecord) -> bool:
         """Add the machine to etcd as a learner, provided that all voting members are running.
 
-        Return whether it is a member now.
+        Return whether it is a member now. Talos first removes any member of its own host name (addMember in its
+        internal/app/machined/pkg/system/services/etcd.go).
         """
         if self.member_of(machine) is not None:
             return True
+        if machine.pool.kind == "TalosControlPlane":
+            for namesake in [member for member in self.members if member.name == machine.hostname]:
+                self._try_remove_member(namesake)
         if not self.has_quorum or not all(member.is_up for member in self.voters):
             return False
         self._add(machine)

@@ -95,22 +95,14 @@ def test_etcd_member_name_can_differ_from_machine_name(simulation: Simulation) -
     assert simulation.etcd.voters[0].name == "somebody"
 
 
-def test_dead_etcd_member_is_not_removed_if_a_new_machine_reuses_its_host_name(simulation: Simulation) -> None:
-    """After a manual delete, the provider removes stale etcd members later and by host name, so it misses a reused
-    name.
-    """
-    simulation.servers.keeps_hostnames, simulation.etcd.removes_stale_members = True, False
-    old = target(simulation, f"{CP}-3")
+@pytest.mark.parametrize("keeps_hostname", [True, False])
+def test_member_that_the_audit_has_missed_is_removed_only_by_a_successor_of_its_name(
+    simulation: Simulation, keeps_hostname: bool
+) -> None:
+    """Talos removes a member of its own name before it joins. Beside any other dead voter, etcd admits nobody."""
+    simulation.servers.keeps_hostnames, simulation.etcd.removes_stale_members = keeps_hostname, False
     delete(simulation, f"{CP}-3")
-    run_until_rolled(simulation, CP)
-    new = target(simulation, f"{CP}-4")
-    assert new.node_name == old.node_name
-    assert new.addresses != old.addresses
-    simulation.etcd.removes_stale_members = True
-    simulation.schedule_reconcile(simulation.control_plane)
-    simulation.advance(60)
-    assert [(m.name, m.is_up) for m in simulation.etcd.voters] == [
-        (f"{CP}-1", True),
-        (f"{CP}-2", True),
-        (old.node_name, False),
-    ]
+    simulation.advance(600)
+    last = (f"{CP}-4", True) if keeps_hostname else (f"{CP}-3", False)
+    voters = [(member.machine.name, member.is_up) for member in simulation.etcd.voters]
+    assert voters == [(f"{CP}-1", True), (f"{CP}-2", True), last]
