@@ -14,7 +14,7 @@ from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, Notify, Parameters
+from guards.parameters import SCOPES, Notify, Parameters, Scope
 from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.argo.step_names import WAIT_STEP
@@ -23,7 +23,7 @@ from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALO
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment
 from guards.subcommand_parameters import BackstopParameters
-from guards.talos.ports import TalosMachines
+from guards.talos.ports import TalosHosts, TalosMachines
 
 if TYPE_CHECKING:
     from guards.checks.heartbeats import HeartbeatMonitor
@@ -51,6 +51,8 @@ def build_environment(
     if supervises and parameters.compares_workloads:
         workload_monitor = _workload_monitor(parameters, client, environment.tools, stop)
         environment = replace(environment, workloads=workload_monitor)
+    if parameters.replace_machine and subcommand in ("preflight", Scope.CONTROL_PLANE):
+        environment = replace(environment, etcd=_host_client(parameters, client, stop))
     return environment
 
 
@@ -63,10 +65,15 @@ def build_probe_tools(parameters: Parameters, client: Client, stop: threading.Ev
     tools = ProbeTools(secrets=secrets, talosctl=make_talosctl_waiter(Path(TALOSCTL_PATH), stop))
     if not parameters.reboot_freed:
         return tools
+    return replace(tools, hosts=_host_client(parameters, client, stop))
+
+
+def _host_client(parameters: Parameters, client: Client, stop: threading.Event) -> TalosHosts:
+    """Return a Talos client whose credential is mounted apart from remediation's, so that it does not enable that."""
     from guards.talos.client import HostClient
 
     talosconfig = Path(HOSTS_FOLDER, talosconfig_key(parameters.cluster_namespace, parameters.cluster_name))
-    return replace(tools, hosts=HostClient(talosconfig, client.now, stop=stop))
+    return HostClient(talosconfig, client.now, stop=stop)
 
 
 def build_backstop_services(parameters: BackstopParameters, clock: Clock) -> "BackstopServices":

@@ -386,6 +386,10 @@ no-effect:
 note:
   means: The run warns of something in the objects that it reads.
   do: Check the object that the message names.
+etcd-member:
+  means: The control-plane machine that `submit --replace` has deleted is still a member of etcd. The member counts towards the quorum, so
+    etcd tolerates one failure less, and admits no new member. No run removes another control-plane machine meanwhile.
+  do: Run the printed `talosctl etcd remove-member`, and then the printed `submit`. **Use the printed ID, because the successor can have the same name.**
 quorum-hold:
   means: The provider holds a deletion, because too few other etcd members are healthy.
   do: Repair the other members. **Do not remove the hook's annotation, or the machine is wiped while etcd needs its vote.**

@@ -23,6 +23,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Self, TypeVar
 
+from guards.core.evidence import TalosAnswers
 from guards.core.heartbeats import Heartbeats
 from guards.core.outcomes import ProbeResults
 from guards.core.permits import Gate
@@ -433,6 +434,8 @@ class Snapshot(Memoizing):
     probe_results: ProbeResults = field(default_factory=ProbeResults)
     heartbeats: Heartbeats | None = None  # the Node Leases; None unless the cluster is connected
     workload_readings: WorkloadReadings = field(default_factory=WorkloadReadings)
+    etcd_answers: TalosAnswers | None = None  # None unless the step replaces a named Talos control-plane machine
+    talos_access_problem: str = ""  # why such a step cannot ask the machines
 
     def pools_in_scope(self, scope: Scope) -> tuple[Pool, ...]:
         return tuple(pool for pool in self.pools if pool.scope is scope)

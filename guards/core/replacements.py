@@ -67,6 +67,8 @@ class Replacement:
     removal_started_at: Annotated[datetime | None, stored_as("departed_at")] = None
     """The time at which the old Machine's removal began. None while its permit is unused."""
     gone_at: datetime | None = None  # when a poll first found that the old Machine no longer exists
+    etcd_member_id: Annotated[str, stored_as("etcd_member")] = ""
+    """The member of a control-plane machine that a person deletes, in hexadecimal, until etcd is seen without it."""
     successor_name: Annotated[str, stored_as("successor")] = ""
     is_in_place: Annotated[bool, stored_as("in_place")] = False  # so no new Machine was created
     is_scale_down: Annotated[bool, stored_as("scale_down")] = False  # so no new Machine replaces the old one

@@ -6,13 +6,13 @@ reports a change or the period is over. A snapshot is put together in this order
 1. The `observer` reads Cluster API's objects. It can reuse its lists of the kinds that have not changed.
 2. The `prober`, if there is one, adds the results of the preconditions, such as "the new template exists". It reuses
    recent results too, unless `fresh` is set, as is needed before a permit.
-3. The readings of the workloads, the host's boot and the heartbeats are added.
+3. The readings of the workloads, the host's boot, the heartbeats and any answers of etcd are added.
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
@@ -27,6 +27,9 @@ from guards.output.journal import Journal
 from guards.probes.prober import MAX_EVALUATION_TIME, SLOW_EVALUATION, Prober
 from guards.shared.durations import format_duration
 from guards.shared.values import Boot
+
+if TYPE_CHECKING:
+    from guards.runner.etcd_reader import EtcdReader
 
 MANAGEMENT_OUTAGE_LIMIT = timedelta(minutes=15)
 """The longest outage of the management cluster's API that a step tolerates.
@@ -55,6 +58,7 @@ class Poller:
     get_heartbeats: Callable[[], Heartbeats | None] = lambda: None
     get_host_boot: Callable[[], Boot | None] = lambda: None  # to detect jumps of the clock
     workload_source: WorkloadSource | None = None
+    etcd_reader: "EtcdReader | None" = None
     _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)  # reported by a watch since the last poll
     _unreachable_since: datetime | None = None
     _outage_exit_codes: set[Exit] = field(default_factory=set)  # of the errors during the current outage
@@ -119,6 +123,8 @@ class Poller:
 
     def _read(self, kinds: frozenset[Kind], *, fresh: bool = False) -> Snapshot:
         """Read one snapshot, with `kinds` listed again, and add the results of the probes and monitors."""
+        if self.etcd_reader:
+            self.etcd_reader.ask(fresh=fresh)
         if self.prober:
             snapshot = self._read_with_preconditions(self.prober, kinds, fresh=fresh)
         else:
@@ -129,6 +135,8 @@ class Poller:
             snapshot = replace(snapshot, host_boot=boot)
         if heartbeats := self.get_heartbeats():
             snapshot = replace(snapshot, heartbeats=heartbeats)
+        if self.etcd_reader:
+            snapshot = self.etcd_reader.with_answers(snapshot)
         return snapshot
 
     def _read_with_preconditions(self, prober: Prober, kinds: frozenset[Kind], *, fresh: bool) -> Snapshot:

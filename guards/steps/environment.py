@@ -40,3 +40,5 @@ class Environment:
     """A non-blocking function that returns the latest Node Leases, or None if the cluster is not connected."""
     workloads: WorkloadSource | None = None
     """The reader for `preconditions.workloads`. Without one, that precondition never passes."""
+    etcd: TalosMachines | None = None
+    """The Talos API client that `submit --replace` needs to ask etcd. It never reboots a machine."""

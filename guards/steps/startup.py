@@ -77,6 +77,10 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     )
     if probes:
         poller.prober = Prober(environment.cluster, parameters, probes, environment.tools)
+    if parameters.replace_machine and environment.etcd:
+        from guards.runner.etcd_reader import EtcdReader
+
+        poller.etcd_reader = EtcdReader(environment.etcd, environment.clock, parameters)
     if grants_permits(parameters):
         poller.on_outage = partial(try_revoke, environment.cluster, environment.clock, parameters)
     return poller

@@ -170,6 +170,8 @@ class SimulatedWorkflow(SimulatedRounds):
         environment = Environment(
             self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
         )
+        if step_name in ("preflight", "control-plane"):
+            environment = replace(environment, etcd=SimulatedTalos(self.cluster))
         result = run_step(step_name, environment, self.parameters)
 
         outputs = {"summary": result.sentence, "decision": str(result.decision or "")}

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.explain.back_off import short_window_findings
+from guards.core.explain.leftover_members import leftover_member_findings
 from guards.core.explain.manual_repairs import manual_repair_findings
 from guards.core.explain.unused_permits import unused_permit_findings
 from guards.core.gate import commands
@@ -41,6 +42,7 @@ def report_gate_state(poll: Poll) -> Iterator[Finding]:
     for wait in poll.run_state.waits:
         if wait.rule == "deadlock":
             yield Finding(wait.rule, wait.reason, remedies=wait.remedies)
+    yield from leftover_member_findings(poll)
     for pool_plan in plan(poll):
         yield _pool_status(pool_plan)
     yield from _other_wait_findings(poll)

@@ -13,6 +13,7 @@ from dataclasses import replace
 from guards.core.explain.unused_permits import passed_over_members
 from guards.core.gate import commands
 from guards.core.gate.conditions.remedies import marking_remedy
+from guards.core.gate.machines.etcd_evidence import has_talos_control_plane, objections_of_members
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
@@ -24,7 +25,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.cli_hints import MACHINES
-from guards.shared.messages.remedies import Remedy, Risk, Step, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
@@ -170,9 +171,13 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
             reason += " that has joined"
         return safe_remedy(f"{reason}, so do not delete it: etcd's data would go with it")
 
+    if poll.snapshot.etcd_answers and any(objections_of_members(poll, machine)):
+        text = f"do not delete {machine.name} until the other etcd members are healthy"
+        return inspection_remedy(text, commands.talosctl(joined, "etcd status"))
+
     health = "that all other members are healthy and have one leader"
     majority = "check that they are a majority of the members, so that etcd keeps its quorum"
-    if any(pool.provider.startswith("talos") for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)):
+    if has_talos_control_plane(poll.snapshot):
         etcd = commands.talosctl(joined, "etcd")
         checks = (Step(f"{condition}, check {health}", f"{etcd} status"), Step(majority, f"{etcd} members"))
     else:

@@ -31,6 +31,7 @@ RuleId = Literal[
     "etcd-hook", "quorum-hold", "unserved-hook", "stuck-deletion", "no-effect", "run-limit", "expiring", "no-run",
     "stalled-run", "held-worker", "note", "act",
     # GATE_RULES
+    "etcd-member",
     "next", "permit", "order", "quorum", "budget", "unknown", "scope", "replacement", "suspended", "maintenance",
     "soak", "check", "workload", "baseline", "heartbeat", "downtime", "recovery", "hook", "approval", "back-off",
     "unused-permit", "delete-machine", "manual-delete", "override", "unpermitted", "gate", "new-run",
@@ -202,6 +203,7 @@ GATE_RULES = {
     "permit": RuleTraits(),
     "order": RuleTraits(awaits_controllers=True),
     "quorum": RuleTraits(),
+    "etcd-member": RuleTraits(is_warning=True, headline="A deleted machine is still a member of etcd"),
     "budget": RuleTraits(is_transient=True),
     "unknown": RuleTraits(awaits_controllers=True),
     "scope": RuleTraits(is_warning=True, headline="The rollout needs another run"),

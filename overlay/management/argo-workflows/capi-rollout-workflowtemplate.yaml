@@ -296,6 +296,7 @@ spec:
       volumeMounts: &preflight-volumeMounts
       - {name: tmp, mountPath: /tmp}
       - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
+      - {name: hosts, mountPath: /var/run/capi-rollout/hosts, readOnly: true}
       - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
     outputs:
       parameters:
@@ -311,6 +312,11 @@ spec:
     volumes: &preflight-volumes
     - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
     - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
+    - name: hosts
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'capi-rollout-talos'}}"
     - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
@@ -579,11 +585,17 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts: *preflight-volumeMounts
+      volumeMounts:
+      - {name: tmp, mountPath: /tmp}
+      - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
+      - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
     outputs: *control-plane-outputs
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
-    volumes: *preflight-volumes
+    volumes:
+    - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
+    - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true

@@ -10,7 +10,7 @@ from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
 from tests.support.simulator import clocks, extra_faults, gaps, lags
 from tests.support.simulator.machines import answer, delete, target
-from tests.support.simulator.reading import NAMESPACE, machines, ready, run_until_rolled
+from tests.support.simulator.reading import NAMESPACE, machines, ready
 
 CP, WORKERS = "homelab-cp", "homelab-workers"
 FIRST = f"{WORKERS}-1"

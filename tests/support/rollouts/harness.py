@@ -38,6 +38,8 @@ class Cluster(Simulation):
         """Create the cluster, and commit a new Talos configuration to the pools in `changed`."""
         super().__init__(**{"enforce": True, "timings": LAB, "control_plane": "cp", "workers": {"w": 3}} | options)
         self.judge = Judge(self)
+        self.talos = SimulatedTalos(self)
+        """The Talos API through which `--replace` asks etcd."""
         self.runs: list[Run] = []
         self.caller: Parameters | None = None
         self.around_write = lambda body, send: send()
@@ -233,6 +235,8 @@ class Run:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
             tools = cluster.tools_of_a_new_pod()
             world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, tools, beats)
+            if verb in ("preflight", "control-plane"):
+                world = replace(world, etcd=cluster.talos)
             result = self.run_pod(verb, replace(world, workloads=cluster.workloads_of_a_new_pod(self.parameters)))
         finally:
             cluster.caller = outer

@@ -50,6 +50,17 @@ def test_no_host_is_rebooted_and_no_credential_mounted_by_default(tmp_path):
     assert with_credential(build(config)) == set()
 
 
+@pytest.mark.thorough
+def test_run_that_replaces_a_named_machine_mounts_the_credential_to_ask_etcd(tmp_path):
+    template = build(site(tmp_path, "remediation: {talosSecret: own}"))
+    secret = "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'own'}}"
+    assert with_credential(template, secret) == {"preflight", "control-plane"}
+    for step in template["spec"]["templates"]:
+        assert TALOS_FOLDER not in mounts_of(step)
+        if HOSTS_FOLDER in mounts_of(step):
+            assert "replaceMachine" in [parameter["name"] for parameter in step["inputs"]["parameters"]]
+
+
 def test_setting_reaches_the_run_and_turns_on_the_hosts_precondition(tmp_path):
     received = parameters(site(tmp_path, REBOOT, only_line()))
     assert received.reboot_freed

@@ -249,8 +249,14 @@ def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
         # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
         names = sorted({*names, KUBECONFIGS_SECRET})
     volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
+    may_use_talos = any(adapter.uses_talos for cluster in site.enforced for adapter in site.adapters_of(cluster))
+    talos_secret = site.remediation.talos_secret
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
-        volumes.append(_secret_volume("hosts", HOSTS_FOLDER, site.remediation.talos_secret))
+        volumes.append(_secret_volume("hosts", HOSTS_FOLDER, talos_secret))
+    elif may_use_talos and verb in ("preflight", "control-plane"):
+        # Only `submit --replace` asks etcd's members. Other runs name a Secret that does not exist.
+        choice = f"inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : '{talos_secret}'"
+        volumes.append(_secret_volume("hosts", HOSTS_FOLDER, f"{{{{={choice}}}}}"))
     return volumes
 
 

@@ -125,7 +125,8 @@ class Remediation(ConfigSection):
     """
     talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a talosconfig with the role
-    `os:operator`, used to reboot stuck machines and, with `hosts.rebootFreed`, freed hosts.
+    `os:operator`, used to reboot stuck machines and, with `hosts.rebootFreed`, freed hosts. `submit --replace`
+    needs it for a control-plane machine.
     """
 
 

@@ -32,6 +32,7 @@ from guards.shared.messages.text import did_you_mean
 
 LAST_COPY_KEY = "last-copy"
 """The key of the refusal that `--machine` lifts."""
+_MIN_CONTROL_PLANE_REPLICAS = 3
 
 
 def replace_refusals(poll: Poll) -> list[Finding]:
@@ -122,8 +123,14 @@ def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
     return any(len(exclude_deleting(machines_in_set(poll.snapshot, pool, own))) > own.replicas for own in own_sets)
 
 
-def _control_plane_refusals(_poll: Poll, _pool: Pool, _machine: Machine) -> Iterator[Finding]:
-    yield from ()
+def _control_plane_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
+    """Refuse if etcd needs the machine's vote, which it keeps while it is wiped, or if etcd cannot be asked."""
+    if pool.replicas < _MIN_CONTROL_PLANE_REPLICAS:
+        scale_up = safe_remedy(f"add hosts, and scale {pool} to {_MIN_CONTROL_PLANE_REPLICAS} first")
+        yield _refusal(f"replicas is {pool.replicas}, so etcd has no quorum without {machine.name}", scale_up)
+    elif problem := poll.snapshot.talos_access_problem:
+        store = safe_remedy("store an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)")
+        yield _refusal(f"etcd cannot be asked whether it can lose {machine.name}: {problem}", store)
 
 
 def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import find_other_member_permit
+from guards.core.gate.machines.etcd_evidence import objections_of_members, runs_talos
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
@@ -32,8 +33,12 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
 
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
-    # that all the others are healthy.
+    # that all the others are healthy. Before a person's delete, Talos machines must say so themselves.
     is_expendable = target.name in (pool.etcd_safe_to_remove_names or ())
+    if target.name == poll.parameters.replace_machine and runs_talos(pool):
+        objections = list(objections_of_members(poll, target))
+        yield from objections
+        is_expendable = not objections
     etcd_can_spare_it = is_expendable and removal.takes_only_unavailable and not is_ready(target)
     if not target.node_name and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")

@@ -61,12 +61,24 @@ def is_etcd_member(
     target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = _NO_ANSWERS
 ) -> bool | None:
     """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
+    members = _certain_members(target, peers, etcd, answers)
+    return None if members is None else target.uid in members
+
+
+def find_member(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
+) -> EtcdMemberInfo | None:
+    """Return the target's etcd member. None if it has none, or if the member lists are inconclusive."""
+    return (_certain_members(target, peers, etcd, answers) or {}).get(target.uid)
+
+
+def _certain_members(
+    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
+) -> Mapping[str, EtcdMemberInfo] | None:
     if not peers or any(_peer_problems(peers, etcd)):
         return None
     matches = _match_reported_members(target, peers, etcd, answers)
-    if matches.ambiguity_reasons:
-        return None
-    return target.uid in matches.members_by_machine_uid
+    return None if matches.ambiguity_reasons else matches.members_by_machine_uid
 
 
 def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[Finding]:

@@ -8,6 +8,7 @@ these stages:
 2. The old Machine no longer exists (`gone_at`).
 3. A successor takes its place and becomes available (`available_at`), as `machines.tracking` records it. A worker may
    first have to wait for the control plane's new version. A successor that this run retries keeps the record open.
+   So does the etcd member of a control-plane machine that a person has deleted, until it is gone.
 4. The `afterMachine` hooks succeed. They can start as soon as the new Node is Ready.
 5. The soak time ends and the health checks pass. The data now counts as safe.
 6. With `preconditions.workloads`, the old Node's workloads work again.
@@ -44,6 +45,7 @@ from guards.core.gate.replacements.baselines import (
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.gate.replacements.cluster_baseline import with_cluster_baseline
 from guards.core.gate.replacements.departures import with_pending_hooks
+from guards.core.gate.replacements.etcd_members import awaits_member_removal, with_etcd_member
 from guards.core.gate.replacements.hooks import after_hook_waits, are_after_hooks_due, find_successor, has_machine_hooks
 from guards.core.gate.replacements.rollout_machines import with_rollout_machines
 from guards.core.gate.replacements.soak import replacement_soak_waits, soak_time
@@ -72,6 +74,8 @@ def _describe_next_step(poll: Poll, record: Replacement) -> str | None:
         return f"{record.successor_name} to become available" if record.successor_name else "a new Machine"
     if is_retried(poll, record):
         return f"the retry of {record.successor_name}"
+    if awaits_member_removal(poll, record):
+        return f"etcd to show that the member of {record.removed_machine_name} is gone"
 
     awaited = []
     for wait in completion_waits(poll, record):
@@ -143,6 +147,7 @@ def _compute_records(poll: Poll) -> tuple[ReplacementRecords, list[Replacement]]
     closed = []
     for tracked_record in tracked.replacements:
         record = _reopen_for_successor(poll, with_baseline(poll, with_pending_hooks(poll, tracked_record)))
+        record = with_etcd_member(poll, record)
         next_step = _describe_next_step(poll, record)
         if next_step is None:
             closed.append(record)
@@ -177,7 +182,7 @@ def _advance_past_checks(poll: Poll, record: Replacement) -> Replacement:
     """
     if not needs_workload_comparison(poll, record) or record.available_at is None:
         return record
-    if any(_data_safety_waits(poll, record)):
+    if any(_data_safety_waits(poll, record)) or awaits_member_removal(poll, record):
         return record
     if _is_successor_about_to_go(poll, record):
         # The successor's removal will reuse this record. Without `available_at`, it delays other removals again.

@@ -130,7 +130,7 @@ def test_steps_receive_parameters_through_the_argo_script_source_and_never_on_th
 def test_argo_template_tags_appear_only_in_a_fixed_set_of_fields_such_as_value_and_when(template: Template) -> None:
     allowed = {"value", "when", "source", "annotations", "labels", "mutexes"}
     others = {path[-2:] for path, text in texts(template) if "{{" in text and not allowed & set(path)}
-    assert others == set()
+    assert others == {("secret", "secretName")}  # a choice between two fixed names
 
 
 def test_template_tags_refer_only_to_declared_workflow_parameters(template: Template) -> None:

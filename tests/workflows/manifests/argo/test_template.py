@@ -102,7 +102,14 @@ def test_only_control_plane_and_workers_steps_get_remediator_account_and_talos_c
         "report": "capi-rollout-runner",
     }
     both = [secret, secret | {"secretName": "capi-rollout-kubeconfigs"}]
-    assert secrets == {"preflight": both[1:], "control-plane": both, "workers": both, "report": []}
+    choice = "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'capi-rollout-talos'}}"
+    to_ask_etcd = secret | {"secretName": choice}
+    assert secrets == {
+        "preflight": [both[1], to_ask_etcd],
+        "control-plane": [*both, to_ask_etcd],
+        "workers": both,
+        "report": [],
+    }
 
 
 def test_max_remediations_is_zero_unless_remediation_is_enabled(template: Template, acting: Template) -> None:

@@ -1,0 +1,64 @@
+"""Ask etcd's members through the Talos API, for a run that replaces a named control-plane machine."""
+
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from guards.core.evidence import TalosAnswers, TalosTarget
+from guards.core.gate.machines.etcd_evidence import has_talos_control_plane
+from guards.core.model import Snapshot
+from guards.core.poll import is_ready
+from guards.core.remediation.credential import unusable_credential_reason
+from guards.kube.ports import Clock
+from guards.parameters import Parameters, Scope
+from guards.talos.ports import BadCredential, NoCredential, TalosMachines
+
+_QUERY_INTERVAL = timedelta(seconds=10)  # at least, however often the cluster changes, except before a go-ahead
+
+
+@dataclass
+class EtcdReader:
+    """Adds the members' answers to each snapshot. Not thread-safe.
+
+    A query can take seconds, and a go-ahead needs a recent snapshot. So `ask` comes before the cluster is read, and
+    goes to the machines of the previous snapshot.
+    """
+
+    talos: TalosMachines
+    clock: Clock
+    parameters: Parameters
+    _targets: tuple[TalosTarget, ...] = ()
+    _answers: TalosAnswers | None = None
+
+    def ask(self, *, fresh: bool) -> None:
+        now = self.clock.now()
+        if not self._targets or self._find_access_problem():
+            self._answers = TalosAnswers(now, {}, {})
+        elif fresh or not (self._answers and self._answers.etcd) or now - self._answers.begun_at >= _QUERY_INTERVAL:
+            self._answers = self.talos.ask(self._targets)
+
+    def with_answers(self, snapshot: Snapshot) -> Snapshot:
+        if not has_talos_control_plane(snapshot) or not self._is_involved(snapshot):
+            self._targets = ()
+            return snapshot
+
+        # A machine that is down would only make each query wait for its time limit.
+        self._targets = tuple(
+            TalosTarget(machine.uid, machine.name, machine.node_name, machine.addresses, is_control_plane=True)
+            for machine in snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+            if is_ready(machine) and not machine.deleting_since
+        )
+        return replace(snapshot, etcd_answers=self._answers, talos_access_problem=self._find_access_problem())
+
+    def _is_involved(self, snapshot: Snapshot) -> bool:
+        """Return whether the named machine is, or was until its replacement began, part of the control plane."""
+        names = {machine.name for machine in snapshot.machines_in_scope(Scope.CONTROL_PLANE)}
+        for record in snapshot.gate.records.replacements if snapshot.gate else ():
+            if record.scope is Scope.CONTROL_PLANE:
+                names |= {record.name, record.removed_machine_name}
+        return self.parameters.replace_machine in names
+
+    def _find_access_problem(self) -> str:
+        try:
+            return unusable_credential_reason(self.talos.credential(), self.clock.now(), self.parameters) or ""
+        except (NoCredential, BadCredential) as error:
+            return str(error)

@@ -1,0 +1,272 @@
+"""`--replace` of a control-plane machine: the evidence before the delete, and the member that it can leave behind."""
+
+import pytest
+
+from guards.core.evidence import NoAnswerReason
+from guards.simulator import etcd_faults, faults
+from guards.simulator.timing import NEVER
+from guards.talos.ports import NoCredential
+from tests.support.rollouts.harness import Cluster, Run
+from tests.support.rollouts.replacing import attend, replace_machine
+from tests.support.simulator import permit_edits
+
+pytestmark = pytest.mark.thorough
+
+TALOS_PROVIDERS = ["talos", "talos-community"]
+PROVIDERS = [*TALOS_PROVIDERS, "kubeadm"]
+
+
+def members(cluster: Cluster) -> list[str]:
+    return sorted(member.machine.name for member in cluster.etcd.members)
+
+
+def kill(cluster: Cluster, name: str) -> None:
+    faults.cut_power(cluster, name)
+    cluster.advance(1800)
+
+
+def replace_dead(cluster: Cluster, name: str) -> Run:
+    return replace_machine(cluster, name, repairMachines=name)
+
+
+def removal_command(cluster: Cluster, name: str) -> str:
+    member = etcd_faults.member_of(cluster, name)
+    return f"talosctl -n {cluster.machine('cp-1').address} etcd remove-member {member.id:016x}"
+
+
+def assert_held(cluster: Cluster, run: Run) -> None:
+    assert run.exit, run.sentence
+    assert run.logged("quorum")
+    assert "delete machines" not in run.sentence
+    assert not cluster.removed
+
+
+def assert_replaced(cluster: Cluster, run: Run) -> None:
+    assert run.exit == 0, run.sentence
+    assert cluster.removed == ["cp-2"]
+    assert members(cluster) == ["cp-1", "cp-3", "cp-4"]
+    assert cluster.etcd.first_quorum_loss is None
+
+
+# Before the delete
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_healthy_machine_is_replaced(provider):
+    cluster = Cluster(provider=provider)
+    assert_replaced(cluster, replace_machine(cluster, "cp-2"))
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_dead_machine_is_replaced(provider):
+    cluster = Cluster(provider=provider)
+    kill(cluster, "cp-2")
+    assert_replaced(cluster, replace_dead(cluster, "cp-2"))
+
+
+def stop_etcd_unnoticed(cluster: Cluster, name: str) -> None:
+    """Nothing makes the provider look, so it goes on reporting a healthy etcd."""
+    cluster.machine(name).etcd_stopped = True
+
+
+DOUBTS = {
+    "its etcd has stopped": stop_etcd_unnoticed,
+    "it does not answer": lambda cluster, name: faults.fail_talos_api(cluster, name, NoAnswerReason.UNREACHABLE),
+    "it has no leader": etcd_faults.report_no_leader,
+    "it has an alarm": etcd_faults.raise_alarm,
+    "it is a learner": etcd_faults.demote_to_learner,
+    "it lists other members": lambda cluster, name: etcd_faults.omit_from_member_list(cluster, name, "cp-2"),
+    "it has a dead namesake": etcd_faults.add_stale_member,
+}
+
+
+@pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
+@pytest.mark.parametrize("doubt", DOUBTS)
+def test_doubt_about_another_member_holds_the_machine(doubt, is_dead):
+    cluster = Cluster()
+    if is_dead:
+        kill(cluster, "cp-2")
+    DOUBTS[doubt](cluster, "cp-3")
+    assert_held(cluster, replace_dead(cluster, "cp-2"))
+
+
+def test_every_other_member_counts_even_if_a_majority_would_remain():
+    cluster = Cluster(control_planes=5)
+    kill(cluster, "cp-2")
+    etcd_faults.stop_etcd(cluster, "cp-5")
+    assert_held(cluster, replace_dead(cluster, "cp-2"))
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_healthy_machine_stays_while_another_is_dead(provider):
+    cluster = Cluster(provider=provider)
+    kill(cluster, "cp-3")
+    assert replace_machine(cluster, "cp-2").exit
+    assert not cluster.removed
+
+
+def test_member_that_fails_under_the_go_ahead_revokes_it():
+    cluster = Cluster()
+    person = attend(cluster, "cp-2", deletes=False)
+    cluster.schedule_when(lambda: person.read_at <= cluster.seconds, lambda: stop_etcd_unnoticed(cluster, "cp-3"))
+    run = cluster.run(replaceMachine="cp-2")
+    assert person.read_at < cluster.seconds
+    assert_held(cluster, run)
+
+
+@pytest.mark.parametrize("provider", TALOS_PROVIDERS)
+def test_talos_without_the_credential_is_refused(provider):
+    cluster = Cluster(provider=provider)
+    cluster.talos.credential_error = NoCredential("no talosconfig")
+    replace_machine(cluster, "cp-2").refused("replace")
+    assert not cluster.removed
+
+
+@pytest.mark.parametrize(("provider", "name"), [("kubeadm", "cp-2"), ("talos", "w-2")])
+def test_kubeadm_and_workers_need_no_credential(provider, name):
+    cluster = Cluster(provider=provider)
+    cluster.talos.credential_error = NoCredential("no talosconfig")
+    replace_machine(cluster, name).succeeded()
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_fewer_than_three_machines_are_refused_even_if_a_rollout_may_have_two(provider, replicas):
+    cluster = Cluster(provider=provider, control_planes=replicas)
+    replace_machine(cluster, "cp-1", allowTwoControlPlanes="true").refused("replace")
+    assert not cluster.removed
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_pending_change_reaches_only_the_successor(provider):
+    cluster = Cluster("cp", provider=provider)
+    run = replace_machine(cluster, "cp-2")
+    cluster.advance(1800)
+    assert_replaced(cluster, run)
+    assert [machine.name for machine in cluster.machines(cluster.control_plane) if machine.up_to_date] == ["cp-4"]
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_pending_change_with_a_surge_is_refused(provider):
+    """Beside a dead machine, two of the providers add the extra Machine only once that one is gone."""
+    cluster = Cluster(provider=provider)
+    kill(cluster, "cp-2")
+    cluster.change_pool_spec("cp", config="next", max_surge=1)
+    cluster.advance(60)
+    assert replace_dead(cluster, "cp-2").exit == 3
+    assert not cluster.removed
+
+
+# After the delete
+
+
+def missing_the_audit(**options) -> Cluster:
+    cluster = Cluster(**options)
+    cluster.etcd.removes_stale_members = False
+    return cluster
+
+
+@pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
+def test_leftover_member_fails_the_run_with_the_command_that_removes_it(is_dead):
+    cluster = missing_the_audit()
+    if is_dead:
+        kill(cluster, "cp-2")
+    command, old = removal_command(cluster, "cp-2"), cluster.machine("cp-2")
+    run = replace_machine(cluster, "cp-2", repairMachines="cp-2", controlPlaneTimeout="1h")
+    run.refused("etcd-member")
+    assert command in run.sentence
+
+    cluster.etcd.remove(old)
+    assert_replaced(cluster, replace_machine(cluster, "cp-2"))
+
+
+def test_timeout_prints_the_command_if_no_successor_starts():
+    cluster = missing_the_audit()
+    command = removal_command(cluster, "cp-2")
+    cluster.plan("cp-4", boot=NEVER)
+    run = replace_machine(cluster, "cp-2")
+    assert run.exit
+    assert command in run.sentence
+
+
+def test_successor_of_the_same_name_is_not_taken_for_the_old_member():
+    cluster = missing_the_audit()
+    cluster.servers.keeps_hostnames = True
+    command = removal_command(cluster, "cp-2")
+    join = cluster.etcd.join
+    cluster.etcd.join = lambda machine: machine.name != "cp-4" and join(machine)
+    run = replace_machine(cluster, "cp-2")
+    assert cluster.machine("cp-4").hostname == "cp-2"
+    run.refused("etcd-member")
+    assert command in run.sentence
+
+
+def test_successor_of_the_same_name_that_has_removed_the_old_member_completes_the_run():
+    cluster = missing_the_audit()
+    cluster.servers.keeps_hostnames = True
+    assert_replaced(cluster, replace_machine(cluster, "cp-2"))
+
+
+def test_member_is_not_gone_while_etcd_cannot_be_asked():
+    cluster = Cluster()
+    for name in ("cp-1", "cp-3"):
+        cluster.on_removal("cp-2", faults.fail_talos_api, cluster, name, NoAnswerReason.UNREACHABLE)
+    assert replace_machine(cluster, "cp-2").exit
+    assert members(cluster) == ["cp-1", "cp-3", "cp-4"]
+
+
+def test_member_id_outlives_the_pod():
+    cluster = missing_the_audit()
+    command = removal_command(cluster, "cp-2")
+    cluster.on_removal("cp-2", setattr, cluster, "abandon_at", 0)
+    lost = replace_machine(cluster, "cp-2")
+    cluster.advance(600)
+    lost.fail_pod()
+    assert command in lost.execute().sentence
+
+
+@pytest.mark.parametrize("later", [{"acknowledge": "true"}, {"repair": "true"}, {"replaceMachine": "cp-1"}], ids=str)
+@pytest.mark.parametrize("skips_record", [False, True], ids=["open", "skipped"])
+def test_no_later_run_takes_a_machine_beside_the_leftover_member(later, skips_record):
+    cluster = missing_the_audit()
+    replace_machine(cluster, "cp-2").refused("etcd-member")
+    if skips_record:
+        del permit_edits.status(cluster)["replacements"]
+    cluster.commit("cp")
+    attend(cluster, "cp-1")
+    cluster.run(**later)
+    assert cluster.removed == ["cp-2"]
+    assert cluster.etcd.first_quorum_loss is None
+
+
+def test_ordinary_run_closes_the_replacement_once_the_provider_reports_a_healthy_etcd():
+    cluster = missing_the_audit()
+    command, old = removal_command(cluster, "cp-2"), cluster.machine("cp-2")
+    replace_machine(cluster, "cp-2").refused("etcd-member")
+    cluster.commit("w")
+    assert command in cluster.run(acknowledge="true").sentence
+    assert cluster.removed == ["cp-2"]
+
+    cluster.etcd.remove(old)
+    cluster.advance(60)
+    cluster.run(acknowledge="true").succeeded()
+
+
+@pytest.mark.parametrize("stop", [Cluster.hold, lambda cluster: cluster.runs[0].stop()], ids=["hold", "stop"])
+def test_stop_after_the_delete_still_reports_the_member(stop):
+    cluster = missing_the_audit()
+    command = removal_command(cluster, "cp-2")
+    cluster.on_removal("cp-2", stop, cluster)
+    run = replace_machine(cluster, "cp-2")
+    assert run.exit
+    assert command in run.sentence
+
+
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_second_failure_after_the_delete_fails_the_run_and_nothing_else_goes(provider):
+    cluster = Cluster("cp", provider=provider, control_planes=5)
+    cluster.on_removal("cp-2", faults.cut_power, cluster, "cp-3")
+    assert replace_machine(cluster, "cp-2").exit
+    replace_machine(cluster, "cp-1")
+    assert cluster.removed == ["cp-2"]
+    assert cluster.etcd.first_quorum_loss is None
