@@ -6,13 +6,13 @@ import pytest
 
 from guards.core.freed import HostStage
 from guards.core.replacements import Departure
-from guards.core.undone import describe_unfinished_steps, with_unfinished_steps
-from guards.core.verdict import Finding, Result
+from guards.core.undone import describe_broken_workloads, describe_unfinished_steps, with_unfinished_steps
+from guards.core.verdict import Finding, Result, Wait
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.messages.remedies import safe_remedy
 from tests.support.core.builders import parameters
-from tests.support.gate.builders import opened, vacant
+from tests.support.gate.builders import opened, succeeded, vacant
 from tests.support.hooks.polls import hooks
 from tests.support.hosts.polls import ROOK, host
 from tests.support.messages import says
@@ -55,3 +55,9 @@ def test_stop_gets_the_undone_steps_and_keeps_its_other_findings() -> None:
         other,
     )
     assert (result.exit, result.commands, result.findings[0].gist) == (stop.exit, ("pause",), "stopped")
+
+
+def test_stop_names_the_broken_workloads_of_its_open_replacements():
+    broken = {"w-4": Wait("workload", "web is down"), "w-9": Wait("workload", "db is down")}
+    (text,) = describe_broken_workloads([succeeded("w-1", "w-4"), succeeded("w-2", "w-5")], broken)
+    assert says(text, "w-4", "web is down")

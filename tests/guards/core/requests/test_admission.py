@@ -196,3 +196,45 @@ def test_a_run_from_before_a_stop_or_from_its_second_is_refused(origin, age, is_
 def test_a_declined_event_records_no_failure_while_a_stop_holds_all_work():
     record = replace(with_stop(OLDER, after(-60)), run_ending=Ending.SUCCEEDED)
     assert record_declined_run(polled(tcpGeneration="2"), record, EVENT).run_ending is Ending.SUCCEEDED
+
+
+@pytest.mark.parametrize(
+    ("changed", "outdated", "is_refused"),
+    [(-601, None, True), (-600, None, False), (-60, -601, True), (-60, -60, False)],
+)
+def test_no_event_starts_a_change_from_before_the_backstop_was_installed(changed, outdated, is_refused):
+    state = seen(age=-changed)
+    control_plane, workers = state.pools
+    state = replace(state, pools=(replace(control_plane, rolling_out_since=outdated and after(outdated)), workers))
+    result = decline_unrequested_run(polled(state, tcpGeneration="2", enforce=True), OLDER, EVENT, None, after(-600))
+    assert (result and result.findings[0].rule) == ("not-requested" if is_refused else None)
+
+
+@pytest.mark.parametrize(("machines", "words"), [("", ["--acknowledge"]), ("w-1", ["--machine", "w-1"])])
+def test_a_refused_run_is_offered_again_with_its_flags(machines, words):
+    poll = polled(repairMachines=machines, acknowledge="true")
+    result = refuse_run_from_before_stop(poll, with_stop(recorded(), NOON), submission(name="queued"), None)
+    assert result.findings[0].remedies[0].command.split()[-len(words) :] == words
+
+
+NEW_VERSION = replace(recorded(Ending.SUCCEEDED), handled_machine_spec={"version": "v1.30.0"})
+
+
+@pytest.mark.parametrize(
+    ("origin", "record", "expected"),
+    [
+        pytest.param(Origin.TRIGGER, recorded(Ending.SUCCEEDED), (CP, False, False), id="an edit of replicas"),
+        pytest.param(Origin.PERSON, recorded(Ending.SUCCEEDED), (Scope.ALL, False, False), id="a person"),
+        pytest.param(Origin.TRIGGER, NEW_VERSION, (Scope.ALL, True, False), id="a new version"),
+        pytest.param(
+            Origin.TRIGGER, recorded(changes_control_plane=True), (Scope.ALL, True, True), id="a continuation"
+        ),
+    ],
+)
+def test_a_triggered_run_takes_workers_only_with_a_reason(origin, record, expected):
+    state = seen("w-1")
+    control_plane, workers = state.pools
+    state = replace(state, pools=(replace(control_plane, unknown_state_reasons=("not observed",)), workers))
+    poll = polled(state, tcpGeneration="2", enforce=True)
+    request = record_admitted_run(poll, record, submission(origin, "new")).request
+    assert (request.scope, request.changes_control_plane, request.is_continuation) == expected

@@ -6,7 +6,7 @@ import pytest
 
 from guards.kube.errors import Malformed
 from guards.kube.lease.annotations import REQUEST_KEY, parse_request_record, request_annotation
-from guards.kube.migrations.stops import was_stopped_without_record
+from guards.kube.migrations.stops import migrate_stop, was_stopped_without_record
 from tests.compat.test_stored_state import stored
 from tests.support.core.requests import last_run
 
@@ -76,6 +76,10 @@ def test_each_recorded_stop_holds_both_scopes(release, name):
 def test_an_unreadable_stop_does_not_pass_for_none(stop):
     with pytest.raises(Malformed, match=REQUEST_KEY):
         parsed({"stop": stop})
+
+
+def test_a_malformed_stop_keeps_no_form_that_could_be_read():
+    assert isinstance(migrate_stop({"stop": {"specs": ["w"]}})["stop"], str)
 
 
 @pytest.mark.parametrize(
