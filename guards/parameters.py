@@ -177,8 +177,7 @@ class Parameters(BaseModel):
     cluster_namespace: Name = text_field("default", description="Namespace of the Cluster.")
     pools: PoolNames = text_field(
         "",
-        description="Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held. "
-        "Empty means all in the scope.",
+        description="Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held.",
     )
     scope: Scope = text_field(Scope.ALL, description="Machines to supervise.")
     max_concurrent_unavailable: Count = text_field(

@@ -12,9 +12,10 @@ def has_passed_preflight(run) -> bool:
 
 
 def covers(run, pool) -> bool:
-    """Return whether the run was asked to roll out the pool."""
+    """Return whether the run was asked to roll out the pool, which a ClusterClass calls md-NAME."""
     names = run.parameters.pools
-    is_named = ("control-plane" if pool.scope == "control-plane" else pool.name) in names
+    own_names = {"control-plane"} if pool.scope == "control-plane" else {pool.name, f"md-{pool.name}"}
+    is_named = not own_names.isdisjoint(names)
     return is_named if names else run.parameters.covers(pool.scope)
 
 
