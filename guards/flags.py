@@ -307,7 +307,7 @@ def _error_message(detail: Mapping[str, object]) -> str:
 
     message = str(detail["msg"]).removeprefix("Value error, ")
     expected = message
-    if spec and spec.choices:
+    if spec and spec.choices and detail.get("input") not in spec.choices:
         expected = f"must be one of {', '.join(spec.choices)}"
 
     actual = repr(detail.get("input"))

@@ -314,7 +314,7 @@ class Parameters(BaseModel):
         """Return the smallest scope that has the named pools, so that a rule about scopes need not know of them."""
         names = info.data.get("pools", ())
         if outside := [name for name in names if scope not in (Scope.ALL, scope_of_pool_name(name))]:
-            raise ValueError(f"{scope} leaves out the pool {outside[0]}; naming the pools is enough")
+            raise ValueError(f"{scope.value!r} leaves out the pool {outside[0]}; name only the pools")
         return smallest_scope(names) if names else scope
 
     @property

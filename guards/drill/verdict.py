@@ -326,9 +326,11 @@ def _submit_flags(workflow: Object) -> tuple[str, ...]:
     entries = get_list(workflow, "spec", "arguments", "parameters")
     arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
 
-    flags = []
+    if machine := arguments.get("replaceMachine"):  # any other run would roll out a pending commit
+        return (f"--replace {shlex.quote(machine)}",)
+    flags = [f"--pool {shlex.quote(name)}" for name in arguments.get("pools", "").replace(",", " ").split()]
     scope = arguments.get("scope")
-    if scope in SCOPES:
+    if scope in SCOPES and not flags:
         flags.append(f"--scope {scope}")
     flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
 

@@ -87,7 +87,8 @@ def commit_play(
     All pools that the run covers are upgraded, or just the pool named by `only`. `source` holds the command-line flags
     with which the user selected the cluster.
     """
-    pools = _select_changed_pools(blueprint, settings.parameter_overrides.get("scope", ""), only)
+    selection = {name: value for name, value in settings.parameter_overrides.items() if name in ("scope", "pools")}
+    pools = _select_changed_pools(blueprint, Parameters.model_validate(selection | {"clusterName": "any"}).scope, only)
     injections = [_parse_fault(fault, blueprint, pools) for fault in faults]
     summary = _describe_rehearsal(blueprint, pools, injections, settings.parameter_overrides)
 

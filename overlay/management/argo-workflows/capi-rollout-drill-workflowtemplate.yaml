@@ -27,7 +27,7 @@ spec:
       description: Namespace of the Cluster.
       value: default
     - name: pools
-      description: "Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held. Empty means all in the scope."
+      description: "Comma-separated pools to roll out: MachineDeployments, or control-plane. The others stay held."
       value: ""
     - name: scope
       description: Machines to supervise.

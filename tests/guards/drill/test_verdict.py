@@ -215,6 +215,8 @@ def test_command_for_a_missing_secret_has_the_keys_that_the_hook_reads(keys: Any
         ({"scope": "workers"}, " --scope workers"),
         ({"scope": "control-plane", "acknowledge": "true"}, " --scope control-plane --acknowledge"),
         ({"scope": "all", "acknowledge": "false"}, ""),
+        ({"scope": "workers", "pools": "a,b"}, " --pool a --pool b"),
+        ({"replaceMachine": "w-1"}, " --replace w-1"),
         ({"scope": "$(reboot)"}, ""),
         ({}, ""),
     ],

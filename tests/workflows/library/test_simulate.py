@@ -451,3 +451,10 @@ def test_check_selects_among_the_objects(site, keys, passes):
 
     config = site(checks=[{"name": "shop", "objects": PODS | keys}])
     assert bool(evaluate_check(config, "shop", {"items": [pod("a", True), pod("b", False)]})) is passes
+
+
+def test_a_run_of_one_pool_leaves_the_other(site):
+    config = site({"controlPlane": {"name": "lab-cp"}})
+    run = simulate(config, parameters={"pools": "lab-cp,web"}, pools={"db": 1, "web": 1})
+    assert (run.exit_code, set(run.pools)) == (0, {"control-plane", "web"})
+    assert "MachineDeployment db (1 outdated)" in run.message

@@ -244,3 +244,35 @@ def test_a_cluster_may_be_given_with_its_namespace(on: Run, api: FakeApi) -> Non
     assert on("submit", "--cluster", "lab/homelab").exit_code == 0
     arguments = {each["name"]: each["value"] for each in api.posts()[0]["spec"]["arguments"]["parameters"]}
     assert arguments == {"clusterName": "homelab", "clusterNamespace": "lab"}
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("names", "pools", "scope"),
+    [
+        (["a", "b"], "a,b", "workers"),
+        (["control-plane"], "control-plane", "control-plane"),
+        (["control-plane", "a"], "control-plane,a", "all"),
+    ],
+)
+def test_named_pools_set_the_scope(on: Run, names: list[str], pools: str, scope: str) -> None:
+    result = on("submit", *(f"--pool={name}" for name in names), "--dry-run", "client", "-o", "json")
+    arguments = {each["name"]: each["value"] for each in json.loads(result.stdout)["spec"]["arguments"]["parameters"]}
+    assert (arguments["pools"], arguments.get("scope", "all")) == (pools, scope)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("flags", "named"),
+    [
+        (["--pool="], "no name"),
+        (["--pool=gpu", "--scope=control-plane"], "gpu"),
+        (["--pool=control-plane", "--scope=workers"], "the pool control-plane"),
+    ],
+)
+def test_pool_without_a_name_or_outside_the_scope_submits_nothing(
+    on: Run, api: FakeApi, flags: list[str], named: str
+) -> None:
+    result = on("submit", *flags)
+    assert (result.exit_code, api.posts()) == (2, [])
+    assert named in result.output
