@@ -99,11 +99,6 @@ class Run:
         return tuple(self.parameters.get("pools", "").replace(",", " ").split())
 
     @property
-    def selection(self) -> str:
-        """The pools that the run names, or else its scope."""
-        return ",".join(self.pool_names) or self.scope
-
-    @property
     def is_active(self) -> bool:
         """Whether the run is queued or running."""
         return self.result is None

@@ -203,7 +203,7 @@ def _first_clause(event: Mark) -> str:
 
 
 def format_origin(report: Report) -> str:
-    return f"scope {report.run.selection}, started by {describe_initiator(report.run)}"
+    return f"scope {report.run.scope}, started by {describe_initiator(report.run)}"
 
 
 def format_overview(report: Report) -> str:
