@@ -45,7 +45,7 @@ from workflows.live.gate import Liveness, PolicyTestResult, check_policy, is_gat
 from workflows.live.heartbeats import HeartbeatReader
 from workflows.live.known_waits import with_known_waits
 from workflows.live.mode import FIXED_PARAMETERS, DetectedMode
-from workflows.live.run import Run, parse_run, run_label_selector, select_current_run
+from workflows.live.run import Run, find_failed_rollout, parse_run, run_label_selector, select_current_run
 from workflows.live.situation import LeaseHolder, Situation
 
 _POLICY_TEST_TTL = timedelta(seconds=30)  # how long `watch` trusts a dry run that has shown the policy to be active
@@ -103,6 +103,7 @@ class SituationReader:
             run_namespace=self.run_namespace,
             read_errors=tuple(self._read_errors.values()),
             queued_runs=queued_runs,
+            failed_rollout=find_failed_rollout(runs),
             mode=self.mode,
             policy_test_result=policy_test_result,
             gate_gaps=gaps,

@@ -22,7 +22,7 @@ from guards.kube.argo import suspensions
 from guards.kube.argo.backstop import read_origin
 from guards.kube.argo.history import count_replaced_machines, count_updated_machines
 from guards.kube.argo.hooks import PHASES_BY_TEMPLATE, first_failed_hook
-from guards.kube.argo.nodes import STEP_NAMES, list_argo_nodes, nodes_by_id
+from guards.kube.argo.nodes import STEP_NAMES, iter_step_pods, list_argo_nodes, nodes_by_id
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
 from guards.kube.argo.step_results import StepResult, awaits_retry, has_failed_permanently, read_steps
 from guards.kube.argo.stops import was_removed_from_queue
@@ -30,7 +30,7 @@ from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.argo.synchronization import find_blocking_workflow, in_queue_since
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
-from guards.parameters import Parameters
+from guards.parameters import SCOPES, Parameters
 from guards.runner.follower import REPORT_TEMPLATE, read_run_result
 from guards.shared.argo.step_names import CONCLUDE_STEP, QUEUE_TEMPLATE, QUEUE_TEMPLATES
 from guards.shared.messages.text import printable
@@ -93,6 +93,8 @@ class Run:
     origin: Origin = Origin.PERSON
     stops_after_machine: bool = False  # `stop --after-machine` has asked the run to take no further machine
     is_no_op: bool = False  # the run did nothing: it was stopped in the queue, or superseded at once
+    found_converged: bool = False  # its preflight found nothing to roll out
+    has_passed_preflight: bool = False  # a step has begun to supervise a scope
 
     @property
     def pool_names(self) -> tuple[str, ...]:
@@ -161,6 +163,8 @@ def parse_run(workflow: Object) -> Run:
         origin=read_origin(workflow, trigger_generation),
         stops_after_machine=stops_after_machine(workflow),
         is_no_op=_did_nothing(workflow, steps),
+        found_converged=any(step.decision == Decision.CONVERGED for step in steps),
+        has_passed_preflight=any(name in SCOPES for name, _ in iter_step_pods(workflow)),
         has_pod_start_failure=bool(blocked_essential_nodes),
         approval_ids=approval_ids,
         last_step_at=_last_step_time(steps),
@@ -278,3 +282,30 @@ def select_latest_run(runs: Sequence[Run]) -> Run | None:
     A run that was stopped in the queue or superseded at once would hide how the rollout really ended.
     """
     return max(runs, key=lambda run: (not run.is_no_op, run.created_at), default=None)
+
+
+def find_failed_rollout(runs: Sequence[Run]) -> Run | None:
+    """Return the latest run that got past its preflight, if it has failed or was stopped.
+
+    Later runs are often refused because of what that run has left behind. They show neither its cause nor its timeline.
+    """
+    run = select_latest_run([run for run in runs if run.has_passed_preflight])
+    return run if run and run.result and run.result.exit else None
+
+
+def select_run_to_report(runs: Sequence[Run]) -> Run | None:
+    """Return the latest finished run, or the failed rollout before it if nothing but automatic runs came after that.
+
+    An automatic run that has found the cluster converged counts as the latest, because the failure is then over.
+    """
+    finished = [run for run in runs if not run.is_active]
+    latest = select_latest_run(finished)
+    failed = find_failed_rollout(finished)
+    if latest is None or failed is None:
+        return latest
+
+    for run in finished:
+        is_later = run.created_at > failed.created_at and not run.is_no_op
+        if is_later and (not run.origin.is_automatic or run.found_converged):
+            return latest
+    return failed

@@ -44,7 +44,10 @@ def report(
         ),
     ] = False,
 ) -> None:
-    """Summarize a finished run: which machines were replaced, when, and what caused delays."""
+    """Summarize a finished run: which machines were replaced, when, and what caused delays.
+
+    If automatic runs were refused after a failed run, it shows the failed one, and names the latest.
+    """
     from workflows.live.hook_log import read_hook_log
     from workflows.live.run import parse_run
     from workflows.report.compose import NoFinishedRun, build_report, fetch_finished_run

@@ -179,6 +179,8 @@ class Report(Document):
     replacements: tuple[Replacement, ...] = ()
     delays: tuple[Delay, ...] = ()
     """The waits that cost time, oldest first."""
+    related_run: RunStatus | None = None
+    """For a failed rollout, the latest run since, which has ended in its preflight. For that run, the rollout."""
     causes: tuple[Finding, ...] = Field(default=(), exclude=True)
     """The findings for which the run failed, with their remedies. In JSON they are part of `run.reason`."""
     label: str = Field(default="", exclude=True)

@@ -109,7 +109,7 @@ def hook_log_lines(report: Report) -> list[str]:
 
 
 def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
-    """Yield what the run advised when it failed.
+    """Yield what the run advised when it failed, and how to see the report of a related run.
 
     Remedies that can lose something are left to `explain`, which checks that they still apply.
     """
@@ -130,6 +130,10 @@ def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
     if omits_risky_remedy:
         explain_command = cli_hint("explain", report.cluster, report.namespace)
         yield Advice("for the remedies that skip a safeguard or can lose data", _printable_commands((explain_command,)))
+    if other := report.related_run:
+        order = "later" if other.created_at > report.run.created_at else "earlier"
+        command = cli_hint("report", report.cluster, report.namespace, other.name)
+        yield Advice(f"for the {order} run, which ended with exit code {other.exit}", _printable_commands((command,)))
 
 
 def _printable_commands(commands: tuple[str, ...]) -> tuple[str, ...]:

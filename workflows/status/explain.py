@@ -29,7 +29,9 @@ from guards.shared.messages.text import as_headline, printable, split_clauses
 from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
 from workflows.live.insight import Insight, Level, Remedies
+from workflows.live.last_failure import earlier_failure
 from workflows.live.notices.collect import collect_notices
+from workflows.live.notices.failures import failure_details
 from workflows.live.progress import Phase, machine_phase
 from workflows.live.situation import Situation
 from workflows.status.rollout_state import (
@@ -137,7 +139,16 @@ def _collect_details(situation: Situation, notices: Iterable[Insight]) -> list[s
     notice_lines = []
     for notice in notices:
         notice_lines += _details_of(notice)
-    return [*notice_lines, *machine_lines(situation), *progress_lines(situation)]
+    return [*notice_lines, *_earlier_failure_lines(situation), *machine_lines(situation), *progress_lines(situation)]
+
+
+def _earlier_failure_lines(situation: Situation) -> list[str]:
+    """Return when and why the rollout has failed, if no notice says so. Each cause is marked as a past one."""
+    failure = earlier_failure(situation)
+    if failure is None:
+        return []
+    when, *causes = failure_details(failure)
+    return [when, *(f"At that time: {cause}" for cause in causes)]
 
 
 def _is_quorum_error(notice: Insight) -> bool:

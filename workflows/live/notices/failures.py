@@ -45,7 +45,7 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
 
     verb = _failure_verb(failure)
     is_harmless = failure.was_stopped or failure.exit is Exit.INTERRUPTED
-    causes = tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.cause_messages[:_MAX_CAUSES_SHOWN])
+    causes = _shown_causes(failure)
     rule = _rule_to_cite(situation, failure)
 
     if failure.was_stopped and len(failure.result.causes) == 1:  # `stop_notices` reports the details of a stop
@@ -61,11 +61,21 @@ def failed_run_notices(situation: Situation) -> Iterator[Insight]:
         impact=_failure_impact(situation, failure),
         commands=(_diagnosis_command(situation, failure),),
         headline=_headline(situation.poll, failure, verb),
-        details=(f"Run {failure.run_name} {verb} at {failure.failed_at:%Y-%m-%d %H:%M} UTC", *causes),
+        details=failure_details(failure),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         avoid=(_DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
         ended_run=failure.run_name,
     )
+
+
+def failure_details(failure: RunFailure) -> tuple[str, ...]:
+    """Return the lines of `explain` that say when and why a run has ended."""
+    when = f"Run {failure.run_name} {_failure_verb(failure)} at {failure.failed_at:%Y-%m-%d %H:%M} UTC"
+    return (when, *_shown_causes(failure))
+
+
+def _shown_causes(failure: RunFailure) -> tuple[str, ...]:
+    return tuple(printable(cause, _MAX_CAUSE_LENGTH) for cause in failure.cause_messages[:_MAX_CAUSES_SHOWN])
 
 
 def _rule_to_cite(situation: Situation, failure: RunFailure) -> str:
