@@ -13,8 +13,11 @@ from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Step, new_run_remedy
 
-_AUDIT_TIME = timedelta(minutes=2)
-"""How long the provider gets to remove the member. While etcd is unhealthy, it tries every ten seconds."""
+_AUDIT_TIME = timedelta(minutes=1)
+"""How long the provider gets to remove the member. While etcd is unhealthy, it tries every ten seconds.
+
+After a longer time, the step would already count as deadlocked.
+"""
 
 
 def leftover_member_findings(poll: Poll) -> Iterator[Finding]:

@@ -1,9 +1,12 @@
 """`--replace` of a control-plane machine: the evidence before the delete, and the member that it can leave behind."""
 
+from functools import partial
+
 import pytest
 
 from guards.core.evidence import NoAnswerReason
 from guards.simulator import etcd_faults, faults
+from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.timing import NEVER
 from guards.talos.ports import NoCredential
 from tests.support.rollouts.harness import Cluster, Run
@@ -90,11 +93,14 @@ def test_doubt_about_another_member_holds_the_machine(doubt, is_dead):
     assert_held(cluster, replace_dead(cluster, "cp-2"))
 
 
-def test_every_other_member_counts_even_if_a_majority_would_remain():
-    cluster = Cluster(control_planes=5)
+@pytest.mark.parametrize("provider", PROVIDERS)
+def test_every_other_member_counts_even_if_a_majority_would_remain(provider):
+    cluster = Cluster(provider=provider, control_planes=5)
     kill(cluster, "cp-2")
     etcd_faults.stop_etcd(cluster, "cp-5")
-    assert_held(cluster, replace_dead(cluster, "cp-2"))
+    cluster.advance(60)
+    assert replace_dead(cluster, "cp-2").exit
+    assert not cluster.removed
 
 
 @pytest.mark.parametrize("provider", PROVIDERS)
@@ -157,6 +163,21 @@ def test_pending_change_with_a_surge_is_refused(provider):
     assert not cluster.removed
 
 
+def test_machine_without_the_providers_hook_keeps_every_other_from_going():
+    cluster = Cluster("cp", provider="talos-community")
+    cluster.is_provider_down = True
+    del cluster.machine("cp-3").annotations[ETCD_HOOK]
+    cluster.touch(cluster.machine("cp-3"))
+    replace_machine(cluster, "cp-2").refused("provider")
+    assert not cluster.removed
+
+
+def test_control_plane_that_is_not_read_is_refused():
+    cluster = Cluster()
+    replace_machine(cluster, "cp-2", controlPlaneProvider="other").refused("provider")
+    assert not cluster.removed
+
+
 # After the delete
 
 
@@ -180,11 +201,14 @@ def test_leftover_member_fails_the_run_with_the_command_that_removes_it(is_dead)
     assert_replaced(cluster, replace_machine(cluster, "cp-2"))
 
 
-def test_timeout_prints_the_command_if_no_successor_starts():
+@pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
+def test_run_prints_the_command_if_no_successor_starts(is_dead):
     cluster = missing_the_audit()
+    if is_dead:
+        kill(cluster, "cp-2")
     command = removal_command(cluster, "cp-2")
     cluster.plan("cp-4", boot=NEVER)
-    run = replace_machine(cluster, "cp-2")
+    run = replace_dead(cluster, "cp-2")
     assert run.exit
     assert command in run.sentence
 
@@ -270,3 +294,23 @@ def test_second_failure_after_the_delete_fails_the_run_and_nothing_else_goes(pro
     replace_machine(cluster, "cp-1")
     assert cluster.removed == ["cp-2"]
     assert cluster.etcd.first_quorum_loss is None
+
+
+def test_second_failure_beside_the_leftover_member_still_prints_the_command():
+    cluster = missing_the_audit(control_planes=5)
+    command = removal_command(cluster, "cp-2")
+    cluster.plan("cp-6", boot=NEVER)
+    fail_later = partial(cluster.after, 90, faults.cut_power, cluster, "cp-3")
+    cluster.schedule_when(lambda: bool(cluster.find("Machine", "cp-6")), fail_later)
+    run = replace_machine(cluster, "cp-2")
+    assert run.exit == 3
+    assert command in run.sentence
+
+
+def test_successor_that_never_joins_can_be_replaced_in_its_turn():
+    cluster = Cluster()
+    cluster.plan("cp-4", boot=NEVER)
+    assert replace_machine(cluster, "cp-2").exit
+    cluster.advance(1800)
+    replace_dead(cluster, "cp-4").succeeded()
+    assert members(cluster) == ["cp-1", "cp-3", "cp-5"]
