@@ -541,6 +541,10 @@ build:
 cluster-name:
   means: "`rollout.yaml` names a Cluster that is not in the repository, while another Cluster has no entry."
   do: Correct the name, and repeat `capi-rollout install`. **A cluster without an entry is not gated.**
+export:
+  means: An exported pool, or the image in the exported WorkflowTemplate, does not match `rollout.yaml`. A person or a
+    [bot](renovate.md) has changed only one of them. It is only a warning for the pools that `export --only` has left for later.
+  do: Run the printed `export`. If a generated pool was edited, first undo that, or make `rollout.yaml` say the same.
 health-override:
   means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
   do: Add the [health override](install.md#with-argo-cd) to `argocd-cm`. With Flux, remove the named `wait` or health check.

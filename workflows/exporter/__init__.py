@@ -1,8 +1,8 @@
 """Generation of the kustomize overlay from rollout.yaml, and its comparison with the files on disk.
 
-Start with `export_to` in `files`. `overlay` says which manifest goes into which file, and `disk` compares and writes
-them. `hand_written` checks the kustomizations that the user maintains, and `edited_pools` finds hand edits of
-generated pools, by their `checksums` and their `history`.
+Start with `export_to` in `files`. `overlay` and `pool_files` say which manifest goes into which file, and `disk`
+compares and writes them. `hand_written` checks the kustomizations that the user maintains, and `edited_pools` finds
+hand edits of generated pools, by their `checksums` and their `history`.
 
 Bad Talos patches stop an export (`patch_checks`, whose rules get their input from `successors`). The modules `*_notes`
 only warn.

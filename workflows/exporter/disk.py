@@ -12,14 +12,9 @@ from guards.kube.migrations.newer import NewerFormat, refuse_newer_contract
 from guards.shared.files import read_limited
 from workflows.exporter.changes import Change, normalize_text
 from workflows.exporter.errors import HandWritten, NewerOverlay, Unreadable, Unwritable, nearest_existing_path
-from workflows.exporter.overlay import (
-    BUNDLE_FOLDER,
-    CONTROL_PLANE_FILE,
-    OVERLAY_ROOT,
-    WORKER_CONFIG_FILE,
-    exported_folders,
-)
+from workflows.exporter.overlay import BUNDLE_FOLDER, OVERLAY_ROOT, exported_folders
 from workflows.exporter.pool_by_pool import parse_pool_patches
+from workflows.exporter.pool_files import CONTROL_PLANE_FILE, WORKER_CONFIG_FILE
 from workflows.manifests import kustomize
 from workflows.site import Cluster, Pool, Site
 from workflows.site.migrations import exported_contracts, migrate_header

@@ -15,22 +15,18 @@ from pathlib import Path, PurePosixPath
 
 import yaml
 
-from guards.core.wording import join_truncated
 from workflows.exporter.changes import Change
 from workflows.exporter.checksums import Pools, compute_checksums, parse_pools, read_checksums
 from workflows.exporter.errors import EditedPool
 from workflows.exporter.history import find_commits, load_committed_configs
-from workflows.exporter.overlay import CLUSTER_FILES, build_pool_files
+from workflows.exporter.pool_files import CLUSTER_FILES, build_pool_files, describe_difference
 from workflows.site import Site, SiteError
 from workflows.site.model import load, loaded_file_of
 
-_PATCHES = "strategicPatches"
 _DOUBT = (
     ". It has no checksum, so it may have been edited. If you have only changed the config, undo that change, export, "
     "and make it again"
 )
-
-_Fields = dict[tuple[str, ...], object]  # the values of an object that are no mappings, by their path
 
 
 def protect_edited_pools(site: Site, root: Path, changes: Iterable[Change]) -> None:
@@ -60,7 +56,7 @@ def _describe_edits(site: Site, root: Path, change: Change) -> Iterator[str]:
         is_generated = _is_generated_in_git(site, root, change.path, pool, old, has_checksums=bool(recorded))
         if not is_generated:
             doubt = _DOUBT if is_generated is None and not recorded else ""
-            yield f"{pool} {_describe_difference(pool, old, new)}{doubt}"
+            yield f"{pool} {describe_difference(pool, old, new)}{doubt}"
 
 
 def _is_generated_in_git(  # noqa: PLR0913
@@ -86,31 +82,3 @@ def _find_config_file(site: Site) -> Path | None:
             if build_pool_files(load(path)) == build_pool_files(site):
                 return path
     return None
-
-
-def _describe_difference(pool: str, old: Pools, new: Pools) -> str:
-    """Say what the export would do to the pool. Patches can hold secrets, so they are not quoted."""
-    if pool not in old:
-        return "would be added again"
-    if pool not in new or len(old[pool]) > 1:
-        return "would lose an object"
-    differences = []
-    for path, (before, after) in _differing_fields(pool, old, new).items():
-        values = "" if _PATCHES in path else f" ({before} → {after})"
-        differences.append(".".join(path) + values)
-    return f"would change in {join_truncated(differences)}"
-
-
-def _differing_fields(pool: str, old: Pools, new: Pools) -> dict[tuple[str, ...], tuple[object, object]]:
-    before, after = _flatten(old[pool][-1]), _flatten(new[pool][-1])
-    values = {path: (before.get(path, "absent"), after.get(path, "absent")) for path in before | after}
-    return {path: pair for path, pair in values.items() if pair[0] != pair[1]}
-
-
-def _flatten(value: object, path: tuple[str, ...] = ()) -> _Fields:
-    if not isinstance(value, dict) or not value:
-        return {path: value}
-    fields: _Fields = {}
-    for key, child in value.items():
-        fields |= _flatten(child, (*path, str(key)))
-    return fields

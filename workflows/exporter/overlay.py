@@ -17,18 +17,16 @@ from itertools import groupby
 from operator import itemgetter
 from pathlib import PurePosixPath
 
-from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows import template
-from workflows.exporter.checksums import Pools, format_checksums, group_by_pool
+from workflows.exporter.checksums import format_checksums, group_by_pool
+from workflows.exporter.pool_files import CLUSTER_FILES, build_cluster_files
 from workflows.manifests import argocd, backstop, kustomize, monitoring, rbac, settings, sizes
-from workflows.manifests import cluster as pool_manifests
 from workflows.manifests.admission import health, objects
 from workflows.manifests.argo.template_text import format_workflow_template
 from workflows.manifests.hooks import templates as hooks
 from workflows.manifests.metadata import Manifest
 from workflows.sensor import trigger
-from workflows.site import RESERVED_OVERLAYS, Cluster, Site, SiteError
+from workflows.site import RESERVED_OVERLAYS, Site, SiteError
 from workflows.site.model import as_exportable_site
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
@@ -56,10 +54,6 @@ _TRIGGER_FILES = {
     "Sensor": "sensor-capi-rollout.yaml",
     "EventSource": "event-source-capi-rollout.yaml",
 }
-WORKER_CONFIG_FILE = "talos-config-template.yaml"
-_WORKER_POOL_FILE = "machine-deployment.yaml"
-CONTROL_PLANE_FILE = "talos-control-plane.yaml"
-CLUSTER_FILES = (WORKER_CONFIG_FILE, _WORKER_POOL_FILE, CONTROL_PLANE_FILE)
 KUSTOMIZATION_FILE = kustomize.FILE_NAMES[0]
 _HEALTH_FILE = "argocd-cm-health.yaml"
 _WINDOWS_FILE = "sync-windows.yaml"
@@ -79,12 +73,6 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
         bundle = kustomize.bundle_kustomization("../management/argo-workflows", "../management/capi-rollout")
         files[BUNDLE_FOLDER / KUSTOMIZATION_FILE] = [bundle]
     return {path: _render_file(path, documents) for path, documents in files.items()}
-
-
-def build_pool_files(site: Site) -> dict[PurePosixPath, Pools]:
-    """Return the objects of the files with pools, without the cost of building the other manifests."""
-    files = (file for cluster in site.clusters for file in _cluster_files(cluster, site.adapter_of(cluster)))
-    return {OVERLAY_ROOT / path: group_by_pool(documents) for path, documents in files}
 
 
 def _render_file(path: PurePosixPath, documents: list[Manifest]) -> str:
@@ -134,7 +122,7 @@ def _build_files(site: Site) -> Iterator[_File]:
     yield from installation
 
     for cluster in site.clusters:
-        yield from _cluster_files(cluster, site.adapter_of(cluster))
+        yield from build_cluster_files(site, cluster).items()
 
     yield f"argo-cd/{_HEALTH_FILE}", [argocd.health_patch(health.build_health_checks(site))]
     if site.windows:
@@ -196,20 +184,6 @@ def _files_by_kind(file_name_by_kind: dict[str, str], documents: Iterable[Manife
     """Yield one file for each kind of document. Documents of the same kind must be adjacent."""
     for kind, group in groupby(documents, itemgetter("kind")):
         yield f"capi-rollout/{file_name_by_kind[kind]}", list(group)
-
-
-def _cluster_files(cluster: Cluster, adapter: Adapter | None) -> Iterator[_File]:
-    """Yield the files with a cluster's pools, or nothing if the cluster sets no `overlay`."""
-    if not (cluster.overlay and cluster.control_plane):
-        return
-    talos = adapter if isinstance(adapter, TalosAdapter) else TALOS
-    worker_configs = [pool_manifests.talos_config_template(cluster, pool, talos) for pool in cluster.workers]
-    worker_pools = [pool_manifests.machine_deployment(cluster, pool) for pool in cluster.workers]
-    control_plane = pool_manifests.talos_control_plane(cluster, cluster.control_plane, talos)
-
-    yield f"{cluster.overlay}/{WORKER_CONFIG_FILE}", worker_configs
-    yield f"{cluster.overlay}/{_WORKER_POOL_FILE}", worker_pools
-    yield f"{cluster.overlay}/{CONTROL_PLANE_FILE}", [control_plane]
 
 
 def _build_kustomizations(site: Site, rollout_files: Iterable[str]) -> Iterator[tuple[str, Manifest]]:

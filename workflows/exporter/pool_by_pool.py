@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from workflows.exporter.changes import Change
 from workflows.exporter.checksums import format_checksums, parse_pools, pool_name, without_checksums
-from workflows.exporter.overlay import CLUSTER_FILES
+from workflows.exporter.pool_files import CLUSTER_FILES
 from workflows.site import Site
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER

@@ -20,7 +20,7 @@ from guards.kube.errors import Malformed
 from guards.kube.fields import get_annotation, get_bool, get_dict, get_replicas, get_str, get_str_list
 from guards.shared.naming import PAUSED_ANNOTATION
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import CLUSTER_FILES, CONTROL_PLANE_FILE
+from workflows.exporter.pool_files import CLUSTER_FILES, CONTROL_PLANE_FILE
 from workflows.manifests.metadata import Manifest
 
 _MACHINE_SPEC = ("spec", "template", "spec")

@@ -96,6 +96,7 @@ RULES = {
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
     "gate": "the whole gate is synced with the pools, and can hold each supported pool that is not exempt",
+    "export": "the exported pools and the exported step image match the config file",
     "safeguard": "the config file loses neither `storage` nor `checks` (compared with git; a warning)",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
     "no-effect": "no machine is replaced for an edit to Talos' bootstrap manifests (compared with git; a warning)",

@@ -6,7 +6,8 @@ The `verify` command imports only the names in `__all__`. `verify_folder` procee
 2. Run `OBJECT_RULES` and `FILE_RULES`, and check that the config file loads and that its gate is applied.
 3. If anything differs from the `--since` commit, load that commit as a second tree, and run `CHANGE_RULES`. If the
    commit is missing, the report says so, and still has the other findings.
-4. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
+4. Check that the export matches the config file. That commit shows whether a difference may be intended.
+5. Keep the findings for the files that the user named, if any, sort them and remove duplicates.
 
 Object and change rules run in two *passes*: first for the appliers that the repository deploys, and then for the
 undeployed rest, such as a folder of samples. Errors of the second pass become warnings. `Tree.checked_appliers` holds
@@ -29,7 +30,7 @@ from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import FilteredFiles, Worktree
 from workflows.gitops.repository.git import CommitUnavailable, Repository
 from workflows.gitops.repository.settings import SETTINGS_FILE, BadSettings, read_settings
-from workflows.gitops.rules import config_file, synced_gate
+from workflows.gitops.rules import config_file, exported, synced_gate
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, FILE_RULES, OBJECT_RULES, Rule
 from workflows.gitops.tree import Tree
 
@@ -87,6 +88,8 @@ class _Comparison:
     findings: tuple[VerifyFinding, ...] = ()
     is_unchanged: bool = False
     error: str = ""
+    unexported_configs: frozenset[str] | None = None
+    """The config files whose pools have changed while none was exported. None if there is no commit to tell."""
     fetch_command: str = ""
 
 
@@ -116,6 +119,7 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         if repository:
             repository.close()
     findings += comparison.findings
+    findings += exported.check_exports(tree, comparison.unexported_configs)
 
     selected_findings = findings
     if options.selected_paths:
@@ -172,22 +176,20 @@ def _compare_with_commit(
             since = find_default_base(repository)
         commit = Commit(repository, since)
         if not commit.changed_file_names and not commit.repository.list_untracked_files():
-            return _Comparison(since, is_unchanged=True)
-        findings += _change_findings(tree, commit, exclude_patterns, options, since)
+            return _Comparison(since, is_unchanged=True, unexported_configs=frozenset())
+        base_tree = _load_base_tree(tree, commit, exclude_patterns, options)
+        findings += _run_rules(tree, [partial(rule, before=base_tree, since=since) for rule in CHANGE_RULES])
+        unexported_configs = exported.find_unexported_configs(tree, base_tree)
     except CommitUnavailable as error:
         return _Comparison(since, tuple(findings), error=str(error), fetch_command=error.fetch_command)
-    return _Comparison(since, tuple(findings))
+    return _Comparison(since, tuple(findings), unexported_configs=unexported_configs)
 
 
-def _change_findings(
-    tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions, since: str
-) -> Iterator[VerifyFinding]:
-    """Load the repository as it was at the commit, and run the rules that compare it with `tree`."""
+def _load_base_tree(tree: Tree, commit: Commit, exclude_patterns: tuple[str, ...], options: VerifyOptions) -> Tree:
+    """Load the repository as it was at the commit."""
     files = FilteredFiles(commit, tree.folder, exclude_patterns)
     document_cache = DocumentCache(files, known=tree.document_cache, is_same=commit.is_same_in_worktree)
-    base_tree = _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
-    rules = [partial(rule, before=base_tree, since=since) for rule in CHANGE_RULES]
-    return _run_rules(tree, rules)
+    return _load_tree_with_git(document_cache, tree.folder, commit.repository, options.helm_path)
 
 
 def _run_rules(tree: Tree, rules: Sequence[Rule]) -> Iterator[VerifyFinding]:

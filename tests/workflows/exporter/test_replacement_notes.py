@@ -8,7 +8,8 @@ from typer.testing import CliRunner
 
 from workflows.cli import app
 from workflows.exporter.changes import Change
-from workflows.exporter.overlay import CLUSTER_FILES, render_overlay
+from workflows.exporter.overlay import render_overlay
+from workflows.exporter.pool_files import CLUSTER_FILES
 from workflows.exporter.replacement_notes import replacement_warnings
 from workflows.site import Site, load
 

@@ -14,8 +14,8 @@ from typer.testing import CliRunner
 from workflows import Site, export
 from workflows.cli import app
 from workflows.exporter.checksums import without_checksums
-from workflows.exporter.overlay import CLUSTER_FILES
 from workflows.exporter.patch_checks import BadPatches
+from workflows.exporter.pool_files import CLUSTER_FILES
 from workflows.site.migrations import EARLIER_HEADER
 from workflows.yamls.header import GENERATED_HEADER
 

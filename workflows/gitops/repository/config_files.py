@@ -7,6 +7,7 @@ file, so the user has to edit rollout.yaml and export again.
 """
 
 import os
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -84,6 +85,7 @@ def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: D
 
 def is_generated(document_cache: DocumentCache, path: str) -> bool:
     text = document_cache.read_text(path) or ""
+    text = re.sub(r"\A---\r?\n", "", text)  # a formatter may have marked the start of the document
     return migrate_header(text).startswith(GENERATED_HEADER.rstrip())
 
 

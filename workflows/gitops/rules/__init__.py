@@ -5,5 +5,5 @@ Application or Flux object, and None for a plain folder. A rule about a change a
 and its commit's name (`since`). A new rule also needs its id in `findings.RULES`.
 
 `successors` checks versions, images and Talos configurations. `pruned` and `teardown` report the commits that prune a
-pool, a Namespace, a CRD or a protection.
+pool, a Namespace, a CRD or a protection. `exported` compares the export with its config file.
 """

@@ -41,7 +41,7 @@ from workflows.gitops.tree import CLUSTERCTL_VARIABLE, Tree
 from workflows.manifests.admission.objects import build_gate_files
 from workflows.manifests.metadata import Manifest
 from workflows.site.config_file import SiteError, error_places, read_document
-from workflows.site.model import load
+from workflows.site.model import Site, load
 from workflows.site.shorthand import PATCHES_KEY
 from workflows.yamls.header import TEMPLATE_PATH
 
@@ -90,7 +90,15 @@ def _read_file(tree: Tree, path: Path) -> str:
     text = tree.document_cache.file_reader.read_text(str(path))
     if text is None:
         raise FileNotFoundError(errno.ENOENT, "not a file of this tree")
-    return text
+    return re.sub(r"\r\n?", "\n", text)  # as `export` reads it, because a patch file is exported as text
+
+
+def load_config(tree: Tree, path: str) -> Site | None:
+    """Return the config file's content, or None if it does not load, which `check_config_loads` reports."""
+    try:
+        return load(path, read_file=partial(_read_file, tree))
+    except (SiteError, UnreadableFile):
+        return None
 
 
 def _is_config(tree: Tree, path: str) -> bool:
@@ -136,10 +144,9 @@ def check_gate_is_applied(tree: Tree) -> Iterator[VerifyFinding]:
     enforced = [entry for entry in find_cluster_entries(tree.documents) if entry.is_enforced]
     entry_by_path = {entry.node.place.path: entry for entry in reversed(enforced)}
     for path, entry in entry_by_path.items():
-        try:
-            site = load(path, read_file=partial(_read_file, tree))
-        except (SiteError, UnreadableFile):
-            continue  # `check_config_loads` reports it
+        site = load_config(tree, path)
+        if site is None:
+            continue
 
         # The gate may be applied by hand, unless the tree shows that the WorkflowTemplate is deployed.
         needs_deployment = any(applier.is_deployed for applier, _ in tree.find_by_name(WORKFLOW_TEMPLATE))

@@ -1,0 +1,162 @@
+"""`verify` fails if only one of the config file and its export has changed, and its advice makes it pass."""
+
+import os
+import shlex
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from tests.support.verify.trees import committed, git, report
+from workflows import Site, export
+from workflows.cli import app
+from workflows.gitops.findings import VerifyFinding
+
+CONFIG = Path("rollout.yaml")
+POOLS = Path("overlay/management/homelab")
+WORKERS, CONTROL_PLANE = POOLS / "machine-deployment.yaml", POOLS / "talos-control-plane.yaml"
+KUBERNETES = ("v1.36.1", "v1.36.2")
+TALOS = ("v1.13.9", "v1.13.10")
+SIZE = ("replicas: 4", "replicas: 5")
+NEW_POOL = ("    workers:\n", "    workers:\n      - {name: gpu, replicas: 1, machineTemplate: gpu}\n")
+
+
+@pytest.fixture(autouse=True)
+def _exported_example(repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    CONFIG.write_text((repository / CONFIG).read_text())
+    export(CONFIG, ".")
+    committed(tmp_path)
+
+
+def change(path: Path, old: str, new: str) -> None:
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+def found(**options: object) -> list[VerifyFinding]:
+    return [each for each in report(Path(), **options).findings if each.rule == "export"]
+
+
+def severities(**options: object) -> set[str]:
+    return {str(each.severity) for each in found(**options)}
+
+
+def follow_advice() -> None:
+    (command,) = {each.next_command for each in found()}
+    result = CliRunner().invoke(app, shlex.split(command.rpartition("&&")[2])[1:])
+    assert result.exit_code == 0, result.output
+
+
+@pytest.mark.parametrize("edit", [KUBERNETES, TALOS, SIZE, NEW_POOL, ('"0.2.0"', '"0.2.1"')], ids=str)
+def test_change_of_only_the_config_fails_until_it_is_exported(edit: tuple[str, str]) -> None:
+    assert found() == []
+    change(CONFIG, *edit)
+    assert severities() == severities(base_revision="no-such-commit") == {"error"}
+    follow_advice()
+    assert found() == []
+
+
+def test_pool_that_has_left_only_the_config_fails() -> None:
+    change(CONFIG, *NEW_POOL)
+    export(CONFIG, ".")
+    committed(Path())
+    change(CONFIG, *reversed(NEW_POOL))
+    assert severities() == {"error"}
+
+
+def test_merged_bump_that_was_never_exported_keeps_failing() -> None:
+    change(CONFIG, *KUBERNETES)
+    committed(Path())
+    assert severities() == {"error"}
+
+
+@pytest.mark.parametrize("path", [WORKERS, CONTROL_PLANE], ids=str)
+def test_change_of_only_a_pool_fails_until_the_config_says_the_same(path: Path) -> None:
+    change(path, *KUBERNETES)
+    committed(Path())
+    assert [(str(each.severity), each.place.path) for each in found()] == [("error", str(path))]
+
+    change(CONFIG, *KUBERNETES)
+    follow_advice()
+    assert found() == []
+
+
+def test_bump_of_the_config_and_of_one_manifest_is_no_export_of_one_pool() -> None:
+    change(CONFIG, *KUBERNETES)
+    change(CONTROL_PLANE, *KUBERNETES)
+    assert severities() == {"error"}
+    follow_advice()
+    assert found() == []
+
+
+def test_edited_pool_without_checksums_fails() -> None:
+    WORKERS.write_text(WORKERS.read_text().partition("# Checksum")[0])
+    assert found() == []
+    change(WORKERS, *KUBERNETES)
+    assert severities() == {"error"}
+
+
+def test_exporting_one_pool_at_a_time_only_warns() -> None:
+    change(CONFIG, *KUBERNETES)
+    export(CONFIG, ".", only="homelab-control-plane")
+    assert severities() == {"warning"}
+    committed(Path())
+    Path("notes.yaml").write_text("unrelated: true\n")
+    assert severities() == {"warning"}
+
+    change(CONFIG, *SIZE)
+    assert severities() == {"error"}
+    export(CONFIG, ".", only="homelab-workers")
+    assert found() == []
+
+
+def test_export_of_a_program_fails_only_if_the_config_changes_without_it() -> None:
+    site = Site.load(CONFIG)
+    (cluster,) = site.clusters
+    pools = {
+        "control_plane": cluster.control_plane.model_copy(update={"replicas": 5}),
+        "workers": (cluster.workers[0].model_copy(update={"replicas": 9}),),
+    }
+    export(site.model_copy(update={"clusters": (cluster.model_copy(update=pools),)}), ".")
+    committed(Path())
+    assert severities() == {"warning"}
+    change(CONFIG, *KUBERNETES)
+    assert severities() == {"error"}
+
+
+def test_formatting_and_windows_line_endings_do_not_count() -> None:
+    Path("time.yaml").write_text("machine:\n  time: {bootTimeout: 2m0s}\n")
+    change(CONFIG, "    - machine:\n        install:", "    - {file: time.yaml}\n    - machine:\n        install:")
+    export(CONFIG, ".")
+    WORKERS.write_text("---\n" + WORKERS.read_text().replace("replicas: 4", "replicas:   4  # ours"))
+    for path in Path().rglob("*.yaml"):
+        path.write_bytes(path.read_bytes().replace(b"\n", b"\r\n"))
+    assert found() == []
+
+    change(WORKERS, *KUBERNETES)
+    assert [each.place.path for each in found()] == [str(WORKERS)]
+
+
+def test_patches_and_image_pins_in_your_kustomizations_do_not_count() -> None:
+    with (POOLS / "kustomization.yaml").open("a") as file:
+        file.write("patches:\n- target: {kind: MachineDeployment}\n")
+        file.write("  patch: '[{op: replace, path: /spec/replicas, value: 6}]'\n")
+    change(Path("overlay/management/argo-workflows/kustomization.yaml"), "0.2.0", "0.2.1")
+    assert found() == []
+
+
+def test_files_that_are_excluded_or_yours_do_not_count() -> None:
+    change(CONFIG, *KUBERNETES)
+    assert found(exclude_patterns=(str(POOLS),)) == []
+    for path in (WORKERS, CONTROL_PLANE):
+        path.write_text(path.read_text().partition("\n")[2])
+    assert found() == []
+
+
+def test_advice_names_a_config_file_in_another_folder() -> None:
+    os.mkdir("metal")
+    git(Path(), "mv", "rollout.yaml", "overlay", "metal")
+    change("metal" / CONFIG, *KUBERNETES)
+    follow_advice()
+    assert found() == []

@@ -1,0 +1,154 @@
+"""The rule `export`: the exported pools and step image are what the config file says.
+
+Otherwise a merged upgrade does nothing, and the next `export` replaces machines in an unrelated pull request. Parsed
+objects are compared, so formatting does not count. No code of the repository runs, so hooks are not compared.
+
+A pool that differs was either *edited*, which its checksum shows, or is *behind* the config file. An edit is always an
+error. Being behind is only a warning if the user may have meant it, which git must confirm: after `export --only`, or
+if a Python program has changed the config.
+"""
+
+import os
+from collections.abc import Collection, Iterator
+from pathlib import PurePosixPath
+from typing import NamedTuple
+
+from guards.shared.located import SourceLocation, YamlNode
+from workflows.exporter.checksums import Pools, compute_checksums, group_by_pool, read_checksums
+from workflows.exporter.pool_files import build_pool_files, describe_difference
+from workflows.gitops.findings import VerifyFinding, make_error, make_warning
+from workflows.gitops.repository.config_files import export_command, find_cluster_entries, is_generated
+from workflows.gitops.rules.config_file import load_config
+from workflows.gitops.tree import Tree
+from workflows.site import Site
+from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
+
+
+class _PoolFile(NamedTuple):
+    """A generated file with pools, and what the config file says that it should have."""
+
+    path: str
+    actual: Pools
+    expected: Pools
+    checksums: dict[str, str]  # as `export` recorded them
+
+
+def find_unexported_configs(tree: Tree, before: Tree) -> frozenset[str]:
+    """Return the config files whose pools have changed since `before`, although none of their exported pools has."""
+    paths = set()
+    for path, site in _load_configs(tree):
+        files = _read_pool_files(tree, path, site)
+        if all(file.actual == file.expected for file in files):
+            continue
+        old_site = load_config(before, path)
+        is_changed = old_site is None or build_pool_files(old_site) != build_pool_files(site)
+        if is_changed and all(_read_pools(before, file.path) == file.actual for file in files):
+            paths.add(path)
+    return frozenset(paths)
+
+
+def check_exports(tree: Tree, unexported_configs: Collection[str] | None) -> Iterator[VerifyFinding]:
+    """Yield what differs. `unexported_configs` is from `find_unexported_configs`, or None without an earlier commit."""
+    for path, site in _load_configs(tree):
+        files = _read_pool_files(tree, path, site)
+        template_text = tree.document_cache.read_text(_beside(path, TEMPLATE_PATH)) or ""
+        is_from_program = PROGRAM_EXPORT_NOTICE.rstrip() in template_text
+
+        is_left_unexported = unexported_configs is None or path in unexported_configs
+        may_be_intended = not is_left_unexported and (is_from_program or _is_partly_exported(files))
+        hint = "; export with your Python program" if is_from_program else ""
+        yield from _check_pools(tree, path, files, hint, may_be_intended=may_be_intended)
+        yield from _check_image(tree, path, site, is_from_program=is_from_program)
+
+
+def _check_pools(
+    tree: Tree, config_path: str, files: list[_PoolFile], hint: str, *, may_be_intended: bool
+) -> Iterator[VerifyFinding]:
+    for file in files:
+        checksums = compute_checksums(file.actual)
+        for pool in _differing_pools(file):
+            effect = f"{pool} {describe_difference(pool, file.actual, file.expected)}"
+            if pool not in file.actual and pool not in file.checksums:
+                effect = f"{pool} would be added"
+
+            if file.checksums and file.checksums.get(pool) != checksums.get(pool):
+                text = f"was edited without {config_path}; change both, or undo the edit. On export, {effect}"
+                yield make_error("export", file.path, SourceLocation(file.path, 1), text)
+                continue
+            make_finding = make_warning if may_be_intended else make_error
+            text = f"does not match {config_path}{hint}. On export, {effect}"
+            place = _find_key(tree, config_path, "clusters")
+            yield make_finding("export", file.path, place, text, next=export_command(config_path))
+
+
+def _check_image(tree: Tree, config_path: str, site: Site, *, is_from_program: bool) -> Iterator[VerifyFinding]:
+    """Compare the image of the steps. A template needs the image of the version that has exported it."""
+    path = _beside(config_path, TEMPLATE_PATH)
+    if not _is_comparable(tree, path):
+        return
+    exported = next(_find_step_images(tree.document_cache.read_documents(path) or []), None)
+    if exported not in (None, site.image.reference):
+        tool = "your Python program" if is_from_program else "the CLI"
+        text = (
+            f"was exported for the image {exported}, but {config_path} has {site.image.reference}; "
+            f"export with {tool}, after you have installed that image's version of capi-rollout"
+        )
+        make_finding = make_warning if is_from_program else make_error
+        place = _find_key(tree, config_path, "image")
+        yield make_finding("export", path, place, text, next=f"{export_command(config_path)} --image")
+
+
+def _find_step_images(documents: list[YamlNode]) -> Iterator[str]:
+    for document in documents:
+        for template in document.items("spec", "templates"):
+            if template.text("name") == "preflight" and (image := template.text("script", "image")):
+                yield image
+
+
+def _differing_pools(file: _PoolFile) -> list[str]:
+    return [pool for pool in file.expected | file.actual if file.actual.get(pool) != file.expected.get(pool)]
+
+
+def _is_partly_exported(files: list[_PoolFile]) -> bool:
+    """Return whether no pool is edited, and some pool matches. A worker pool is in two files of one folder."""
+    if any(file.checksums != compute_checksums(file.actual) for file in files):
+        return False
+    pools = {(os.path.dirname(file.path), pool) for file in files for pool in file.expected}
+    differing = {(os.path.dirname(file.path), pool) for file in files for pool in _differing_pools(file)}
+    return bool(pools - differing)
+
+
+def _load_configs(tree: Tree) -> Iterator[tuple[str, Site]]:
+    for path in dict.fromkeys(entry.node.place.path for entry in find_cluster_entries(tree.documents)):
+        if site := load_config(tree, path):
+            yield path, site
+
+
+def _read_pool_files(tree: Tree, config_path: str, site: Site) -> list[_PoolFile]:
+    files = []
+    for relative_path, expected in build_pool_files(site).items():
+        path = _beside(config_path, relative_path)
+        if _is_comparable(tree, path):
+            checksums = read_checksums((tree.document_cache.read_text(path) or "").replace("\r", ""))
+            files.append(_PoolFile(path, _read_pools(tree, path), expected, checksums))
+    return files
+
+
+def _read_pools(tree: Tree, path: str) -> Pools:
+    manifests = tree.document_cache.read_objects(path)
+    return group_by_pool(item.root.to_python() for item in manifests if item.root.text("metadata", "name"))
+
+
+def _is_comparable(tree: Tree, path: str) -> bool:
+    """Return whether the file is generated and not excluded. One that does not parse has a finding already."""
+    cache = tree.document_cache
+    return path in tree.paths and is_generated(cache, path) and path not in cache.findings_by_path
+
+
+def _beside(config_path: str, relative_path: PurePosixPath) -> str:
+    return os.path.normpath(os.path.join(os.path.dirname(config_path), relative_path))
+
+
+def _find_key(tree: Tree, config_path: str, key: str) -> SourceLocation:
+    documents = tree.document_cache.read_documents(config_path) or []
+    return documents[0].find_nearest(key)[0].place
