@@ -14,7 +14,7 @@ defaults:                      # for pools that do not set these keys
   strategicPatches:            # of the Talos machine configuration; a change replaces every machine
     - machine:
         install:
-          image: ghcr.io/siderolabs/installer:v1.13.9
+          image: ghcr.io/siderolabs/installer:v1.13.9  # Talos
         kubelet:
           nodeIP:
             validSubnets: [192.168.10.0/24]

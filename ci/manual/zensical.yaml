@@ -37,6 +37,7 @@ nav:
       - docs/alerts.md
       - docs/gitops.md
       - docs/pull-requests.md
+      - docs/renovate.md
       - docs/providers.md
       - docs/hosts.md
       - docs/watch-mode.md

@@ -14,13 +14,13 @@ storage:
   - {kind: linstor, disks: wiped}
 
 defaults:
-  version: v1.35.4
+  version: v1.35.4               # Kubernetes
   talosVersion: v1.12
   strategicPatches:
     - machine:
         install:
           # Workers need an installer with the DRBD extension, from the Image Factory or your own build.
-          image: registry.example.org/talos/installer-drbd:v1.12.6
+          image: registry.example.org/talos/installer-drbd:v1.12.6  # Talos
         kubelet:
           nodeIP:
             validSubnets: [10.20.0.0/24]
