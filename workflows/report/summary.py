@@ -207,7 +207,8 @@ def _first_clause(event: Mark) -> str:
 
 
 def format_origin(report: Report) -> str:
-    return f"scope {report.run.scope}, started by {describe_initiator(report.run)}"
+    selection = f"pools {', '.join(report.run.pools)}" if report.run.pools else f"scope {report.run.scope}"
+    return f"{selection}, started by {describe_initiator(report.run)}"
 
 
 def format_overview(report: Report) -> str:

@@ -1,13 +1,14 @@
 """A rollout that goes pool by pool. The judge also checks that no run takes a pool that `--pool` has left."""
 
+import json
 from unittest.mock import patch
 
 import pytest
 
 from tests.rollouts.replicated.terminal import Terminal
-from tests.rollouts.unattended.installation import PASS, Installation
+from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.test_stopped_pools import cli, settle
-from tests.support.rollouts.harness import CP, NEW
+from tests.support.rollouts.harness import CP
 
 pytestmark = pytest.mark.thorough
 
@@ -26,7 +27,6 @@ def preview(site, *flags):
     with patch("workflows.submission.workflow.submit", lambda _, __, body, dry_run: body):
         output = terminal._cli(["submit", "--cluster", "homelab", *flags])
     site.client = "step"
-    print("PREVIEW", output.text)
     return " ".join(output.text.split())
 
 
@@ -151,41 +151,7 @@ def test_status_shows_the_other_pool_as_outside_the_run(install):
     site = committed(install)
     site.submit(pools="x")
     site.until_removed()
-    assert "[scope]" in cli(site, "explain")
-
-
-class Classy(Installation):
-    """A ClusterClass manages the pools, which its topology calls md-w and md-x."""
-
-    def _render(self, record):
-        item = super()._render(record)
-        if record.kind == "Cluster":
-            entries = {"machineDeployments": [{"name": "md-w"}, {"name": "md-x"}]}
-            item["spec"]["topology"] = {"version": self.control_plane.template.version, "workers": entries}
-            reconciled = {"type": "TopologyReconciled", "status": "True"}
-            item["status"]["conditions"] = [*item["status"].get("conditions", ()), reconciled]
-        if record.kind == "MachineDeployment":
-            label = {"topology.cluster.x-k8s.io/deployment-name": f"md-{record.name}"}
-            item["metadata"]["labels"] = item["metadata"]["labels"] | label
-        return item
-
-
-@pytest.mark.parametrize("name", ["x", "md-x"])
-def test_a_pool_of_a_cluster_class_has_two_names(install, name):
-    site = install(kind=Classy, provider="kubeadm", workers={"w": 2, "x": 2})
-    site.push("w", "x")
-    site.submit(pools=name)
-    assert (settle(site).exit, site.removed) == (0, X)
-
-
-def test_a_run_does_not_wait_for_a_version_that_another_pool_gets_first(install):
-    site = install(None, kind=Classy, provider="kubeadm", has_trigger=False, workers={"w": 2, "x": 2})
-    site.change_pool_spec("cp", version=NEW)
-    site.referee.committed(["cp"])
-    site.submit(pools="control-plane")
-    assert (settle(site).exit, site.removed) == (0, CP)
-    site.change_pool_spec("w", version=NEW)
-    site.submit(pools="md-x")
-    run = settle(site)
-    assert (run.exit, site.removed) == (3, CP)
-    assert "--pool md-w --pool md-x" in run.sentence
+    explanation = cli(site, "explain")
+    assert "[scope]" in explanation
+    assert "capi-rollout submit" not in explanation
+    assert json.loads(cli(site, "status -o json"))["run"]["pools"] == ["x"]

@@ -80,7 +80,9 @@ def _pool_plan_notices(
         return
     if finding.rule == "approval" and situation.active_run is None and pool_plan.pool in pools_held_by_stop(poll):
         return  # no run asks for it
-    if finding.rule == "strategy":
+    if finding.rule == "scope" and pool_plan.pool in poll.unnamed_pools:  # a person has chosen that
+        yield notice_from_finding(Level.INFO, replace(finding, remedies=()))
+    elif finding.rule == "strategy":
         yield from _strategy_notices(poll, pool_plan, finding)
     elif pool_plan.allowed_removals:
         if situation.active_run and not situation.active_run.is_stopping:  # otherwise, no machine goes next

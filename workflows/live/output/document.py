@@ -36,6 +36,8 @@ class RunStatus(Document):
     name: str
     namespace: str
     scope: str
+    pools: tuple[str, ...] = ()
+    """The names that the run was given with `--pool`; empty if it covers every pool of its scope."""
     by_change: bool
     """True if the run was started automatically by a control-plane change, through Argo Events or
     the periodic resync.
