@@ -1,5 +1,7 @@
 """Decide what a fault holds. A *fault* is an owed workload, or a successor that fails its comparison.
 
+A successor that is still starting is none.
+
 While a fault lasts, no healthy machine goes that the rollout has not replaced yet, and no automatic run replaces a
 healthy machine at all. Repairs, retries and a failing successor itself are exempt. A person's run may replace the
 rollout's own machines again, until something further breaks.
@@ -31,6 +33,7 @@ from guards.core.gate.replacements.rollout_machines import (
     has_its_first_spec,
     is_from_this_rollout,
     is_released,
+    is_starting,
 )
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
@@ -150,6 +153,20 @@ def goes_despite_successor(poll: Poll, pool: Pool, removal: Removal, record: Rep
         return False
     names = suspect_names | blamed_names(poll)
     return any(machine.name in names for machine in poll.snapshot.machines_in_pool(pool))
+
+
+def awaits_verdict(poll: Poll, record: Replacement) -> bool:
+    """Return whether the successor must stay until its comparison shows whether a commit has found a fault.
+
+    That decides whether the rollout's other machines are released or old, and could not be told afterwards.
+    """
+    if not is_starting(poll, record):
+        return False
+    successor_names = {each.successor_name for each in open_replacements(poll)}
+    others = [each for each in poll.snapshot.machines if each.name not in successor_names and not each.deleting_since]
+    return any(
+        each.outdated_reasons and is_from_this_rollout(poll, each) and not is_released(poll, each) for each in others
+    )
 
 
 def blamed_names(poll: Poll) -> set[str]:

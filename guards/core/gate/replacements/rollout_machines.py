@@ -44,12 +44,10 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
     old = (old | like_old) - {record.successor_name for record in started}
     outdated = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons} - old - like_old
     released = outdated.intersection(baseline.released_names)
-    if _was_only_starting(poll, records, released):
-        released = set()
 
     if has_fault(poll, baseline):
         released = outdated
-    elif _shows_no_fault(poll, started) and (further := _of_further_rollout(poll, old, outdated - released)):
+    elif _shows_no_fault(poll, records) and (further := _of_further_rollout(poll, old, outdated - released)):
         old |= further
         # What an operator has accepted for the earlier commit is watched again once it works.
         excused_names = tuple(dict.fromkeys((*baseline.excused_names, *baseline.accepted_names)))
@@ -81,33 +79,41 @@ def has_its_first_spec(poll: Poll, pool: Pool) -> bool:
 
 
 def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:
-    """Return whether a workload is owed, or a successor fails its comparison."""
-    if baseline.owed_names or poll.run_state.broken_workloads:
+    """Return whether a workload is owed, or a successor fails its comparison and is not just starting."""
+    starting = [record for record in tracked_records(poll).replacements if is_starting(poll, record)]
+    if baseline.owed_names or poll.run_state.broken_workloads.keys() - {record.successor_name for record in starting}:
         return True
-    return not all(reading.is_passing for reading in poll.snapshot.workload_readings.comparisons.values())
+    excused = [record.workload_baseline for record in starting]
+    readings = poll.snapshot.workload_readings.comparisons.items()
+    return not all(reading.is_passing or comparison.baseline in excused for comparison, reading in readings)
 
 
-def _was_only_starting(poll: Poll, records: ReplacementRecords, released_names: set[str]) -> bool:
-    """Return whether the latest successor is released, and passes for the first time. Every new Node fails at first.
+def is_starting(poll: Poll, record: Replacement) -> bool:
+    """Return whether the record's successor may only need more time. Every new Node fails its comparison at first.
 
-    If another machine has left since, that may have cured a real fault.
+    That ends once it has passed, a pod crashes, or it has been available for `stuckAfter`.
     """
-    known = (*tracked_records(poll).replacements, *records.passed)
-    latest_start = max((record.removal_started_at for record in known if record.removal_started_at), default=None)
-    passed_names = {record.name for record in records.passed if record.successor_name in released_names}
-    return any(
-        record.name in passed_names and record.passed_at is None and record.removal_started_at == latest_start
-        for record in tracked_records(poll).replacements
-    )
+    if record.passed_at or record.available_at is None:
+        return False
+    for comparison, reading in poll.snapshot.workload_readings.comparisons.items():
+        if comparison.baseline == record.workload_baseline and any(each.crashing_pod for each in reading.regressions):
+            return False
+    return poll.snapshot.server_time - record.available_at < poll.parameters.stuck_after
 
 
-def _shows_no_fault(poll: Poll, started: list[Replacement]) -> bool:
-    """Return whether a survey has followed each open removal, and no successor with an earlier spec may yet fail."""
+def _shows_no_fault(poll: Poll, records: ReplacementRecords) -> bool:
+    """Return whether a survey has followed each open removal, and no successor with an earlier spec may yet fail.
+
+    Once another machine has its permit, such a successor no longer counts: the new spec may cause the next fault.
+    """
     survey = latest_survey(poll)
     if survey is None or not has_current_survey(poll):
         return False
+    started = [record for record in records.replacements if record.removal_started_at]
+    successor_names = {record.successor_name for record in started}
+    permitted_names = {record.name for record in records.replacements if record not in started} - successor_names
     outdated_names = {machine.name for machine in poll.snapshot.machines if machine.outdated_reasons}
-    if any(record.successor_name in outdated_names for record in started):
+    if successor_names & outdated_names and not permitted_names:
         return False
     return all(record.removal_started_at and record.removal_started_at < survey.began_at for record in started)
 

@@ -32,7 +32,7 @@ from guards.core.gate.replacements.records import (
     open_replacements,
     other_replacements,
 )
-from guards.core.gate.replacements.rollout_machines import REVERT_COMMIT_REMEDY, with_rollout_machines
+from guards.core.gate.replacements.rollout_machines import REVERT_COMMIT_REMEDY
 from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
@@ -438,14 +438,3 @@ def test_control_plane_baseline_of_an_earlier_release_gains_the_components_once(
 def test_baseline_that_stands_in_for_an_unread_one_has_whole_seconds_like_a_stored_one():
     begun = replace(record("cp"), opened_at=after(-0.5))
     assert with_baseline(compared(), begun).workload_baseline.read_at == after(-1)
-
-
-@pytest.mark.parametrize("has_another_left", [False, True])
-def test_successor_that_passes_stays_released_only_if_another_removal_may_have_cured_it(has_another_left):
-    name = RECORD.successor_name
-    poll = released(compared(w="old old old"), name)
-    passed = [replace(RECORD, passed_at=NOON)]
-    if has_another_left:
-        passed.append(replace(RECORD, name="w-9", successor_name="w-1", removal_started_at=NOON, passed_at=NOON))
-    records = replace(poll.snapshot.gate.records, replacements=(), passed=tuple(passed))
-    assert (name in with_rollout_machines(poll, records).cluster_baseline.released_names) is has_another_left
