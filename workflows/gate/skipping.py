@@ -8,7 +8,6 @@ advice, so `--since` ties the command to the removal that they have seen.
 It then needs no replacement.
 """
 
-from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
@@ -16,7 +15,8 @@ from guards.core.explain.skipping import close_record_remedy, skip_hooks_remedy
 from guards.core.gate.conditions.whole_cluster import skip_cluster_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.baselines import skip_workloads_remedy
-from guards.core.model import Machine
+from guards.core.gate.replacements.cluster_baseline import with_accepted
+from guards.core.model import Snapshot
 from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
@@ -57,7 +57,10 @@ def plan_skip(poll: Poll, request: SkipRequest) -> Skip:
     if not request.replacement_name:
         return _plan_skip_of_all_workloads(poll, gate)
     record = find_record_to_skip(gate, request)
-    body = apply_skip(gate, request, poll.snapshot.machines)
+    if request.only_workloads:
+        body = _without_workload_waits(gate, [record], poll.snapshot)
+    else:
+        body = apply_skip(gate, request)
     return Skip(skip_prompt(poll, record, request), body, skip_success_message(record, request))
 
 
@@ -73,7 +76,7 @@ def _plan_skip_of_all_workloads(poll: Poll, gate: Gate) -> Skip:
     for record in records:
         prompt += f"\nThat ends the wait for the workloads after {record}, since {record.started_at_rfc3339}."
     prompt += f"{_describe_owed(gate)}\nThe next machine may then go."
-    body = _without_workload_waits(gate, records, poll.snapshot.machines)
+    body = _without_workload_waits(gate, records, poll.snapshot)
     return Skip(prompt, body, "Accepted the workloads that are broken now")
 
 
@@ -88,28 +91,22 @@ def _describe_owed(gate: Gate) -> str:
     return f"\nFor the rest of this rollout, these may stay broken: {join_truncated(_owed_names(gate), most=20)}."
 
 
-def _without_workload_waits(gate: Gate, records: list[Replacement], machines: Collection[Machine]) -> Object:
+def _without_workload_waits(gate: Gate, records: list[Replacement], snapshot: Snapshot) -> Object:
     """Return the RolloutPermit without the baselines of these records, and with nothing owed."""
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
     compared_names: list[str] = []
     for record in records:
         entries[record.name] = _without_key(entries[record.name], "baseline")
         compared_names += map(str, record.workload_baseline.workloads if record.workload_baseline else ())
-        for machine in machines:
+        for machine in snapshot.machines:
             if machine.name == record.successor_name and machine.node_name:
                 compared_names += [node_test_name(test, machine.node_name) for test in NodeTest]
     changes: Object = {"replacements": entries} if entries else {}
 
     if baseline := gate.records.cluster_baseline:
         # No survey may have seen yet what a comparison has found. The next one keeps only what is still broken.
-        accepted = replace(
-            baseline,
-            has_begun=True,  # or the next survey would replace it
-            accepted_names=(*baseline.accepted_names, *_owed_names(gate)),
-            excused_names=tuple(dict.fromkeys((*baseline.excused_names, *compared_names))),
-            owed_names=(),
-            untested_names=(),
-        )
+        accepted = with_accepted(snapshot, baseline)
+        accepted = replace(accepted, excused_names=tuple(dict.fromkeys((*accepted.excused_names, *compared_names))))
         changes["workloads"] = serialize_replacement_records(ReplacementRecords(cluster_baseline=accepted))["workloads"]
     return with_status(gate, changes)
 
@@ -155,13 +152,9 @@ def skip_prompt(poll: Poll, record: Replacement, request: SkipRequest) -> str:
     return f"{subject}: {remedy.text}.\n{effect}{data_warning}"
 
 
-def apply_skip(gate: Gate, request: SkipRequest, machines: Collection[Machine] = ()) -> Object:
-    """Return the RolloutPermit as `gate skip` writes it. Raises SkipNotApplicable."""
-    record = find_record_to_skip(gate, request)
-    if request.only_workloads:
-        return _without_workload_waits(gate, [record], machines)
-
-    name = record.name
+def apply_skip(gate: Gate, request: SkipRequest) -> Object:
+    """Return the RolloutPermit without the record, or without its hooks. Raises SkipNotApplicable."""
+    name = find_record_to_skip(gate, request).name
     entries = dict(get_dict(dict(gate.raw_object), "status", "replacements"))
     if request.hooks_machine_name:
         # Without `availableAt`, the soak time and `stableFor` start afterwards, as they do after a hook.

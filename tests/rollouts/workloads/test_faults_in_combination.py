@@ -133,3 +133,34 @@ def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab.change(lab.revert, "w").succeeded()
     lab.change(lab.commit, "w", seconds=4 * MINUTE)
     lab.assert_held([], "dns")
+
+
+@pytest.mark.parametrize("commit", ["commit", "revert"], ids=["another commit", "the same commit"])
+def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
+    lab = Stack("w", workers={"w": 2})
+    lab.apps.fail_test("dns", everywhere)
+    lab.run(4 * MINUTE)
+    lab.skip_as_advised()
+    lab.stop_run()
+    first = lab.pool("w").template
+    lab.revert("w")
+    lab.advance(MINUTE)
+    if commit == "commit":
+        lab.commit("w")
+    else:
+        lab.change_pool_spec("w", template=first)
+    lab.advance(5)
+    lab.run(4 * MINUTE)
+    lab.assert_held([], "dns")
+
+    lab.skip_as_advised()
+    lab.rerun().succeeded()
+
+
+def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
+    lab = Stack("cp", "w", workers={"w": 2})
+    lab.apps.fail_test("dns", everywhere)
+    lab.run(4 * MINUTE)
+    lab.skip_as_advised()
+    lab.rerun(until=lambda: "cp-3" in lab.removed)
+    lab.rerun().succeeded()

@@ -13,7 +13,12 @@ from dataclasses import replace
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.machines.versions import revert_limit
-from guards.core.gate.replacements.cluster_baseline import has_current_survey, latest_survey, rollout_baseline
+from guards.core.gate.replacements.cluster_baseline import (
+    has_current_survey,
+    latest_survey,
+    rollout_baseline,
+    without_acceptance,
+)
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
@@ -49,9 +54,7 @@ def with_rollout_machines(poll: Poll, records: ReplacementRecords) -> Replacemen
         released = outdated
     elif _shows_no_fault(poll, records) and (further := _of_further_rollout(poll, old, outdated - released)):
         old |= further
-        # What an operator has accepted for the earlier commit is watched again once it works.
-        excused_names = tuple(dict.fromkeys((*baseline.excused_names, *baseline.accepted_names)))
-        baseline = replace(baseline, accepted_names=(), excused_names=excused_names, changed_pool_keys=())
+        baseline = replace(without_acceptance(baseline), changed_pool_keys=())
 
     # A run that began with the commit in place does not know when it came.
     gained = released.difference(baseline.released_names)
