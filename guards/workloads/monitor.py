@@ -36,6 +36,7 @@ from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.controllers import DAEMON_SET
 from guards.workloads.node_tests import MissingNodeTest, NodeHistory, require_node_test
+from guards.workloads.node_verdicts import SURVEY_THREADS
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.surveyor import Surveyor
 
@@ -102,6 +103,7 @@ class WorkloadMonitor:
             while not stop.wait(REFRESH_INTERVAL.total_seconds()):
                 action()
 
+        self._surveyor.threads = SURVEY_THREADS
         threading.Thread(target=repeat, args=(self._refresh_nodes,), name="workloads", daemon=True).start()
         threading.Thread(target=repeat, args=(self._refresh_survey,), name="survey", daemon=True).start()
 

@@ -5,7 +5,9 @@ wrong. Older lines only add to a test's history. The log is untrusted text.
 """
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+import threading
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -104,11 +106,20 @@ class NodeTestReader:
     """If so, the pods and Leases are listed at once, and a history is read only where a test has just failed."""
     timeouts_left: int = 2
     """A kubelet that drops packets costs a request's whole time. After so many, no log is read, to end in time."""
+    _lock: threading.Lock = field(default_factory=threading.Lock)  # a client rejects a list that overtakes another
+
+    def read_each(self, node_names: Sequence[str], threads: int) -> dict[str, Outcomes]:
+        """Return the outcomes of each Node. With several threads, a kubelet that does not answer delays no other."""
+        if threads == 1:
+            return {name: self.read(name) for name in node_names}
+        with ThreadPoolExecutor(threads) as pool:
+            return dict(zip(node_names, pool.map(self.read, node_names), strict=True))
 
     def read(self, node_name: str) -> Outcomes:
         """Return the outcome of every test."""
         history = self.histories.setdefault(node_name, NodeHistory())
-        clock = self._test_clock(node_name)  # first, while `view.now` is current
+        with self._lock:
+            clock = self._test_clock(node_name)  # first, while `view.now` is current
         outcomes = self._read_pod_tests(node_name, history) | {NodeTest.CLOCK: clock}
         for test, outcome in outcomes.items():
             if outcome.result is None:
@@ -145,7 +156,8 @@ class NodeTestReader:
         return outcomes
 
     def _find_pod(self, node_name: str, daemon_set: str) -> Pod | None:
-        pods = self.view.pods_in(NAMESPACE, "") if self.reads_all_nodes else self.view.pods_on(node_name)
+        with self._lock:
+            pods = self.view.pods_in(NAMESPACE, "") if self.reads_all_nodes else self.view.pods_on(node_name)
         wanted = (node_name, NAMESPACE, "DaemonSet", daemon_set)
         for pod in pods:
             if (pod.node_name, pod.namespace, pod.owner_kind, pod.owner_name) == wanted and not pod.has_ended:
@@ -155,7 +167,7 @@ class NodeTestReader:
     def _read_pod(self, pod: Pod | None, history: NodeHistory) -> dict[NodeTest, NodeTestOutcome]:
         if pod is None:
             return _without_results("it has no pod there")
-        if not self.timeouts_left:
+        if self.timeouts_left <= 0:
             return _without_results("its log was not read, because other kubelets have not answered")
 
         read_at = history.read_at_by_pod.get(pod.name)
@@ -164,7 +176,8 @@ class NodeTestReader:
             if self._needs_older_lines(recent, read_at):
                 lines = self._read_lines(pod, HISTORY, _HISTORY_LINES)
         except (Invalid, NotFound):  # its container has not started, or the pod has just been deleted
-            reason = printable(self.view.with_latest_event(pod).unhealthy_reason, _MAX_DETAIL_CHARS)
+            with self._lock:
+                reason = printable(self.view.with_latest_event(pod).unhealthy_reason, _MAX_DETAIL_CHARS)
             return _without_results(f"pod {pod.name} is not running: {reason}")
         except (Unreachable, Forbidden) as error:
             failure = NodeTestOutcome(NodeTestResult.FAIL, _describe_kubelet_error(error))
@@ -191,7 +204,7 @@ class NodeTestReader:
         try:
             log = self._request_log(pod, age, max_lines)
         except Unreachable:  # one lost request on the old Node must not excuse its successor from the tests
-            if not self.timeouts_left:
+            if self.timeouts_left <= 0:
                 raise
             log = self._request_log(pod, age, max_lines)
         return list(_parse_log(log))
@@ -200,7 +213,8 @@ class NodeTestReader:
         try:
             return self.view.recent_log(pod, age, max_lines)
         except ConnectionFailed:
-            self.timeouts_left -= 1
+            with self._lock:
+                self.timeouts_left -= 1
             raise
 
 

@@ -23,7 +23,9 @@ from guards.workloads import messages
 from guards.workloads.node_tests import NodeHistory, NodeTestOutcome, NodeTestReader, Outcomes
 from guards.workloads.reader import WorkloadView
 
-_MAX_SURVEY_TIMEOUTS = 8
+SURVEY_THREADS = 16
+"""How many Nodes a survey of a real cluster reads at once."""
+_MAX_SURVEY_TIMEOUTS = 8 * SURVEY_THREADS  # they take 80 seconds of the survey's five minutes
 
 
 def find_failed_tests(
@@ -107,11 +109,11 @@ class NodeSurvey:
         )
 
 
-def survey_nodes(view: WorkloadView, waivers: Collection[str]) -> NodeSurvey:
+def survey_nodes(view: WorkloadView, waivers: Collection[str], threads: int = 1) -> NodeSurvey:
     """Return each test that does not work on a Ready Node, and each that works on none."""
     nodes = view.node_states()
     reader = NodeTestReader(view, reads_all_nodes=True, timeouts_left=_MAX_SURVEY_TIMEOUTS)
-    outcomes_by_node = {node.name: reader.read(node.name) for node in nodes if node.is_ready and node.is_linux}
+    outcomes_by_node = reader.read_each([node.name for node in nodes if node.is_ready and node.is_linux], threads)
 
     broken = []
     idle_names = []

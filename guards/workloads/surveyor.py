@@ -36,6 +36,7 @@ class Surveyor:
     session_factory: SessionFactory
     parameters: Parameters
     clock: Clock
+    threads: int = 1  # for the logs of the node test
     _queries: WorkloadQueries = field(default_factory=WorkloadQueries)
     _asked_since: datetime | None = None
     _reading: SurveyReading | None = None
@@ -88,7 +89,7 @@ class Surveyor:
             workloads = survey_cluster(replace(reader, history=history), self._templates)
             if not self.parameters.tests_nodes:
                 return workloads
-            return survey_nodes(reader, self.parameters.waive).added_to(workloads)
+            return survey_nodes(reader, self.parameters.waive, self.threads).added_to(workloads)
 
         result = read_cluster(self.session_factory, self.clock, survey)
         reading = SurveyReading(read_at=self.clock.now(), asked_since=asked_since)
