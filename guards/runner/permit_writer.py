@@ -144,7 +144,9 @@ class PermitWriter:
         if not self._lease_has_installations(poll):
             raise PermitWithheld("the Lease does not record yet which installation the run may reboot")
 
-        _require_no_violation(permit, find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit))
+        is_automatic = poll.run_state.workflow.is_automatic
+        violations = find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit, is_automatic=is_automatic)
+        _require_no_violation(permit, violations)
         if age_on_both_clocks(self.clock, poll.now, poll.snapshot.server_clock_offset) > MAX_SNAPSHOT_AGE:
             raise PermitWithheld("the API server answers too slowly for current lists")
 

@@ -15,7 +15,7 @@ from tests.support.rollouts.harness import Cluster, Run
 
 
 def remove_check(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(permit_writer, "find_permit_violations", lambda *_: [])
+    monkeypatch.setattr(permit_writer, "find_permit_violations", lambda *_, **__: [])
 
 
 # In each of these rollouts, a successor never becomes Ready, so that any second removal is unsafe.

@@ -116,6 +116,6 @@ def test_those_worlds_have_every_case_and_lose_volumes_if_the_second_check_is_mi
     for case in ("wipes a waived volume", "beside an unwaived volume", "reports local-volume", "reports last-copy"):
         assert intact[case] > 0, case
     remove_wait_for_volumes(monkeypatch)
-    monkeypatch.setattr(permit_writer, "find_permit_violations", lambda *_: [])
+    monkeypatch.setattr(permit_writer, "find_permit_violations", lambda *_, **__: [])
     monkeypatch.setattr(permit_writer, "find_renewal_violations", lambda *_: [])
     assert any(roll_out(seed, monkeypatch)["wipes an unwaived volume"] for seed in range(10))

@@ -14,7 +14,9 @@ from tests.support.gate.polls import pool_of, with_snapshot
 def violated_invariants(poll, new) -> set[str]:
     """Return the invariants that the permit `new` violates beside those that the poll's gate has."""
     gate = replace(poll.snapshot.gate, permits=(*poll.snapshot.gate.permits, new))
-    return {each.invariant for each in find_permit_violations(poll.snapshot, poll.parameters, gate, new)}
+    is_automatic = poll.run_state.workflow.is_automatic
+    found = find_permit_violations(poll.snapshot, poll.parameters, gate, new, is_automatic=is_automatic)
+    return {each.invariant for each in found}
 
 
 def with_objection(poll, name: str, probe: Probe = Probe.LOCAL_VOLUMES, status: Status = Status.FAILED):

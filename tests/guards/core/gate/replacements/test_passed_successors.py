@@ -151,6 +151,22 @@ def test_second_check_lets_only_a_released_worker_pass_an_owed_workload_and_the_
     assert violated_invariants(poll, permit("w-old", 1)) == expected
 
 
+@pytest.mark.parametrize(
+    ("control_plane", "successors", "expected"),
+    [("new new new", [], {"replacement"}), ("new new new", ["w-1"], set()), ("old old old", ["w-1"], {"order"})],
+)
+def test_second_check_lets_an_automatic_run_take_only_an_open_successor_while_a_workload_is_owed(
+    control_plane, successors, expected
+):
+    records = [record("w", name) for name in successors]
+    poll = watching(passed=[], cp=control_plane, w="old new new", records=records)
+    poll = released(poll, "w-1", is_automatic=True)
+    gate = poll.snapshot.gate
+    baseline = replace(gate.records.cluster_baseline, owed_names=("Deployment shop/web",))
+    poll = with_gate(poll, replace(gate, records=replace(gate.records, cluster_baseline=baseline)))
+    assert violated_invariants(poll, permit("w-old", 0)) == expected
+
+
 def test_second_check_allows_a_machine_that_is_down_beside_a_broken_successor():
     assert violated_invariants(watching(FAILING, w="old+broken old new"), permit("w-old", 1)) == set()
 
