@@ -15,6 +15,7 @@ from guards.core.gate.replacements.cluster_baseline import (
     renewed_baseline,
     rollout_baseline,
     untested_workloads,
+    with_accepted,
     with_cluster_baseline,
 )
 from guards.core.workloads import ClusterBaseline
@@ -36,7 +37,7 @@ from tests.support.gate.faults import (
     replaced_by,
     surveyed,
 )
-from tests.support.gate.polls import NEW, cases, permit, record, with_machine
+from tests.support.gate.polls import NEW, cases, permit, record, with_machine, with_snapshot
 
 NOT_BEGUN = baseline(has_begun=False)
 DNS = failed_test("dns")
@@ -161,7 +162,24 @@ def test_time_of_the_newest_workload_seen_never_goes_back(stored, seen, newest):
 
 def test_test_that_works_nowhere_is_recorded_unless_it_is_accepted():
     reading = surveyed(untested=(broken(DNS), broken(failed_test("api"))))
-    assert renewed_baseline(during(baseline(accepted_names=(failed_test("api"),)), reading)).untested_names == (DNS,)
+    stored = with_accepted(during().snapshot, baseline(untested_names=(failed_test("api"),)))
+    assert renewed_baseline(during(stored, reading)).untested_names == (DNS,)
+
+
+@pytest.mark.parametrize(
+    ("workers", "edited", "is_kept"),
+    [("old old new", "", True), ("old old new", "cp", True), ("old old new", "w", False), ("new new new", "", False)],
+    ids=["same rollout", "another pool joins", "its pool is edited", "it had no machine left"],
+)
+def test_acceptance_ends_with_the_specs_that_it_was_for(workers, edited, is_kept):
+    poll = during(with_accepted(during(w=workers).snapshot, owing()))
+    pools = [replace(each, generation=each.generation + (each.name == edited)) for each in poll.snapshot.pools]
+    poll = with_snapshot(poll, pools=tuple(pools))
+    found = rollout_baseline(poll)
+    assert (found.accepted_names, found.excused_names) == (((WEB,), ()) if is_kept else ((), (WEB,)))
+    assert (
+        with_accepted(poll.snapshot, poll.snapshot.gate.records.cluster_baseline).accepted_names == found.accepted_names
+    )
 
 
 @pytest.mark.parametrize(

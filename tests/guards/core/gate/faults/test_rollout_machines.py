@@ -126,25 +126,6 @@ def test_further_rollout_has_the_machines_of_each_pool():
     assert {"w-3", "x-3"} <= set(renewed(committed(poll, "w-3", "x-3")).old_names)
 
 
-LATER = replaced_by("w-2", removal_started_at=after(-600))
-
-
-@pytest.mark.parametrize(
-    ("records", "passed", "released"),
-    **cases({
-        "passes for the first time": ([replaced_by("w-3")], [replaced_by("w-3")], ()),
-        "has not passed": ([replaced_by("w-3")], [], ("w-3",)),
-        "had passed before it failed": ([replaced_by("w-3", passed_at=after(-600))], [replaced_by("w-3")], ("w-3",)),
-        "another machine has left since": ([replaced_by("w-3"), LATER], [replaced_by("w-3")], ("w-3",)),
-        "and its successor has passed": ([replaced_by("w-3")], [replaced_by("w-3"), LATER], ("w-3",)),
-        "another successor passes": ([LATER], [LATER], ("w-3",)),
-    }),
-)  # fmt: skip
-def test_release_ends_if_the_successor_was_only_starting(records, passed, released):
-    poll = committed(during(baseline(new="w-2", released="w-3"), w="old new new", records=records), "w-3")
-    assert renewed(poll, passed=tuple(passed)).released_names == released
-
-
 @pytest.mark.parametrize(
     ("name", "changes", "is_first"),
     [
@@ -164,7 +145,8 @@ def test_workers_spec_is_their_template_and_the_control_planes_its_generation(na
     ("stored", "facts", "is_fault"),
     **cases({
         "a workload is owed": (owing(), {}, True),
-        "a successor fails": (BEGUN, failing("w-1"), True),
+        "a successor fails": (BEGUN, failing("w-1") | {"stuckAfter": "15m"}, True),
+        "it is still starting": (BEGUN, failing("w-1"), False),
         "it failed at its last comparison": (BEGUN, FAILED_EARLIER, True),
         "it passes": (BEGUN, W_1 | {"answers": {"w-1": compared()}}, False),
     }),
