@@ -304,7 +304,7 @@ def _build_last_run(
     parameters: Parameters, poll: Poll, result: Result | None, previous: LastRun | None, now: datetime
 ) -> LastRun:
     """Return the record of this run, still without an exit code. `result` is None while the step runs."""
-    pool_uids = [pool.uid for pool in poll.pools]
+    pool_uids = [] if parameters.replace_machine else [pool.uid for pool in poll.pools]  # those that it rolls out
     return LastRun(
         run_uid=parameters.workflow_uid,
         workflow_name=parameters.workflow_name,

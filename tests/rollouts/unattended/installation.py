@@ -25,6 +25,7 @@ from tests.rollouts.unattended.judge import RequestJudge
 from tests.support.rollouts import kubelets
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import HOUR
+from tests.support.rollouts.replacing import Person
 
 PASS = 600
 CLUSTER = {"clusterName": "homelab", "clusterNamespace": "default"}
@@ -208,7 +209,10 @@ class Installation(Argo):
         body["metadata"]["annotations"][naming.SUBMITTED_BY] = (
             "ann" if is_person else f"{naming.WORKFLOW_SUBMITTER_PREFIX}staged"
         )
-        return self.add_workflow(body, creator)
+        run = self.add_workflow(body, creator)
+        if machine := arguments.get("replaceMachine"):
+            self.person = Person(self, machine, run.name)
+        return run
 
     def resubmit(self, run: Workflow) -> Workflow:
         self.pause_after_a_stop()

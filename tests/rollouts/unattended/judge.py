@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
 from tests.rollouts.unattended.pool_judge import PoolJudge
-from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge, covers
+from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge, covers, is_no_rollout
 from tests.rollouts.unattended.worker_judge import WorkerJudge
 from tests.support.rollouts.lab import DAY, HOUR
 from tests.support.simulator import permit_edits
@@ -102,7 +102,7 @@ class RequestJudge:
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
         if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
             return
-        is_repair = run.parameters.repair or run.parameters.repair_machines
+        is_repair = is_no_rollout(run)
         if self._is_new_request(run):
             self.request = Request(run, specs)
             self.allowed[run.name] = specs
@@ -130,7 +130,11 @@ class RequestJudge:
         if run.creator != "backstop" or self.site.starts == "lost-events" or self.request is None:
             return False
         first = self.request.run
-        return self.request.may_continue and first.creator != "workflow" and not first.parameters.repair
+        return (
+            self.request.may_continue
+            and first.creator != "workflow"
+            and not (first.parameters.repair or first.parameters.replace_machine)
+        )
 
     def ended(self, run) -> None:
         self._check_grants()
@@ -149,6 +153,9 @@ class RequestJudge:
         for grant in site.grants[self._grants :]:
             self._grants += 1
             self._waits_since, self.last_change = None, site.seconds
+            if "run" in grant.entry:  # a go-ahead; the `Judge` has compared it with the run's machine
+                self.stops.check(grant)
+                continue
             name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
             is_own_control_plane = name == "cp" and name in allowed  # its newest spec is followed without a trigger too
             follows_commit = bool(allowed) and self.has_new_commit and (site.has_trigger or is_own_control_plane)

@@ -1,6 +1,6 @@
 """An oracle for runs that name pools. It knows what people did, and never reads the product's record."""
 
-from tests.rollouts.unattended.stop_judges import PEOPLE, covers, has_passed_preflight
+from tests.rollouts.unattended.stop_judges import PEOPLE, covers, has_passed_preflight, is_no_rollout
 
 
 class PoolJudge:
@@ -13,7 +13,7 @@ class PoolJudge:
         """A person's ordinary run, until it has passed preflight."""
 
     def began(self, run) -> None:
-        is_ordinary = not (run.parameters.repair or run.parameters.repair_machines) and run.retried_at is None
+        is_ordinary = not is_no_rollout(run) and run.retried_at is None
         self._run = run if run.creator in PEOPLE and is_ordinary else None
 
     def forgot(self) -> None:

@@ -28,6 +28,10 @@ BESIDE_NAMED_POOLS = (
     "lost_pod", "full_workflow", "killed_pod", "control_plane_scaling", "replay", "restore", "repair", "retry",
     "argo_retry", "resubmit", "revert", "submit_pools",
 )  # fmt: skip
+BESIDE_A_NAMED_MACHINE = (
+    "lost_pod", "full_workflow", "killed_pod", "terminate_and_retry", "argo_retry", "resubmit", "replay", "revert",
+    "interrupted_command", "management_outage",
+)  # fmt: skip
 NO_REQUEST_TO_GO_ON = ("version_bump", "self_heal", "stop_before_the_sync", "advice_for_a_broken_host")
 
 
@@ -85,6 +89,23 @@ class Sequence:
             pools = self.pick(("w", "w", "x", "control-plane,w", "control-plane"))
             self.site.submit(self.pick(("person", "person", "workflow")), pools=pools, acknowledge="true")
 
+    def play_machine_by_machine(self) -> None:
+        """Replace single machines while a commit waits, with a stop, a commit and a second failure in their middle."""
+        stop = self.pick(("stop", "stop_command"))
+        commit = self.pick(("new_control_plane", "worker_commit_during_a_run", "version_bump"))
+        middle = [stop, commit, "failing_machine", self.pick(BESIDE_A_NAMED_MACHINE)]
+        self.random.shuffle(middle)
+        self.site.push("w")
+        self._play(getattr(Sequence, each) for name in middle for each in ("submit_replace", name))
+
+    def submit_replace(self) -> None:
+        name = self.pick(self.site.machines()).name
+        self.site.submit(replaceMachine=name, **self.pick(({}, {}, {"repairMachines": name})))
+        self.site.person.delay = self.pick((0, 0, 34))
+
+    def interrupted_command(self) -> None:
+        self.pick((self.site.person.interrupt, lambda: setattr(self.site.person, "is_present", False)))()
+
     def death_during_a_replacement(self) -> None:
         site = self.site
         add_health_check(site, "w", {"cluster.x-k8s.io/deployment-name": "w"}, 120)
@@ -104,7 +125,8 @@ class Sequence:
             for happen in events:
                 site.note(f"EVENT {happen.__name__} ({site.starts}, {site.provider})")
                 happen(self)
-                site.idle(5 if happen is Sequence.submit_pools else self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
+                is_middle = happen in (Sequence.submit_pools, Sequence.submit_replace)
+                site.idle(5 if is_middle else self.pick((5, 60, PASS, 2 * PASS, 1.5 * HOUR)))
             site.idle(1.5 * DAY)
         finally:
             site.end_processes()

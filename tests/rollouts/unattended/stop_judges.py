@@ -23,9 +23,18 @@ def _only_finishes_a_machine(run) -> bool:
     return run.record.annotations.get(STOP_AFTER_MACHINE) == run.name
 
 
+def is_no_rollout(run) -> bool:
+    """Return whether it is a repair run, a retry or a run with `--replace`."""
+    return bool(run.parameters.repair or run.parameters.repair_machines or run.parameters.replace_machine)
+
+
 def _can_end_a_stop(run) -> bool:
-    is_repair = run.parameters.repair or run.parameters.repair_machines
-    return run.creator in PEOPLE and not is_repair and not _only_finishes_a_machine(run) and run.retried_at is None
+    return (
+        run.creator in PEOPLE
+        and not is_no_rollout(run)
+        and not _only_finishes_a_machine(run)
+        and run.retried_at is None
+    )
 
 
 def _run_of(site, grant):
@@ -33,7 +42,8 @@ def _run_of(site, grant):
 
 
 def _is_repair(run, grant) -> bool:
-    return run.parameters.repair or bool(set(grant.machines) & set(run.parameters.repair_machines))
+    named = {*run.parameters.repair_machines, run.parameters.replace_machine}
+    return run.parameters.repair or bool(named.intersection(grant.machines))
 
 
 class StopJudge:
@@ -42,7 +52,7 @@ class StopJudge:
     1. `stop` always counts. Argo's Stop, Terminate and Delete count once the run has passed preflight.
     2. A person's run that passes preflight ends the stop for its scope. It does for the other scope too, if nothing is
        outdated, pending or paused there. One with `--pool` ends it for those pools, or for all if the others are so.
-    3. Commits, repairs, retries and `stop --after-machine` end none.
+    3. Commits, repairs, retries, `--replace` and `stop --after-machine` end none.
     4. A run that was created before a stop ends none and takes no machine. Neither does one that Argo has retried.
     5. Nothing else is a stop, so no run fails with `[stopped]` unless there is one.
     """

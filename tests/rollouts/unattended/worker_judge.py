@@ -25,7 +25,7 @@ class WorkerJudge:
         self._is_released |= self._is_new_control_plane
 
     def began(self, run) -> None:
-        if run.creator in PEOPLE and run.parameters.covers(Scope.WORKERS):
+        if run.creator in PEOPLE and run.parameters.covers(Scope.WORKERS) and not run.parameters.replace_machine:
             self._is_released = True
 
     def ended(self, run) -> None:

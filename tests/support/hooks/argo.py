@@ -208,7 +208,7 @@ class Hooked(Lab):
         if kind.name != "Workflow" or (record := self.find("Workflow", name)) is None:
             return super().get(kind, namespace, name)
         self._count_request()
-        metadata = {"name": name, "namespace": namespace, "uid": record.uid}
+        metadata = {"name": name, "namespace": namespace, "uid": record.uid, "annotations": record.annotations}
         return record.body | {"metadata": metadata | {"creationTimestamp": format_timestamp(record.created_at)}}
 
     def stop_run(self) -> None:

@@ -10,6 +10,7 @@ from guards.simulator import Simulation, faults
 from tests.support.rollouts.harness import Cluster, Run
 from tests.support.simulator import permit_edits
 
+ENDED = ("Succeeded", "Failed", "Error")
 READ_INTERVAL, RENEWAL_INTERVAL = 2, 20
 
 
@@ -26,6 +27,7 @@ class Person:
     is_present: bool = True
     read_at: float = math.inf
     """The simulated second at which the person first read a valid go-ahead."""
+    _has_seen_run: bool = field(default=False, init=False)
     _promise: str = field(default="", init=False)
     _promised_at: float = field(default=-math.inf, init=False)
 
@@ -56,7 +58,9 @@ class Person:
     def _follow(self) -> None:
         cluster, now = self.cluster, self.cluster.engine.elapsed_seconds
         workflow = cluster.find("Workflow", self.run_name)
-        if not self.is_present or (workflow and workflow.body["status"]["phase"] in ("Succeeded", "Failed")):
+        is_deleted = workflow is None and self._has_seen_run
+        self._has_seen_run |= workflow is not None
+        if not self.is_present or is_deleted or (workflow and workflow.body.get("status", {}).get("phase") in ENDED):
             return
         if now >= self._promised_at + RENEWAL_INTERVAL:
             self._promise, self._promised_at = f"{cluster.wall_clock() + ATTENDANCE_PERIOD:%FT%TZ}", now

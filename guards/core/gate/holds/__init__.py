@@ -115,8 +115,8 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
 """The further holds that apply to a removal, by the state of the machine that it takes."""
 NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (rollout_order_holds, one_machine_per_pool_holds, budget_holds)
 """The holds that `_repair_run_holds` replaces."""
-NOT_FOR_A_GO_AHEAD: tuple[Hold, ...] = (template_change_holds, _no_successor, _possible_last_copy)
-"""The holds that `_named_machine` replaces. A worker's successor comes from its own MachineSet, whatever is new."""
+NOT_FOR_A_GO_AHEAD: tuple[Hold, ...] = (_no_successor, _possible_last_copy)
+"""The holds that `_named_machine` replaces."""
 
 LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 """Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""

@@ -148,6 +148,8 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
     pinned = poll.run_state.pinned_pools  # the pools as this run has recorded them, by UID
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
+    if poll.parameters.replace_machine:
+        return False  # a worker's successor comes from its own MachineSet
     if pool.is_topology_managed:
         return False  # Cluster API's topology controller changes the control plane first by itself
     if pool.uid in pinned and pinned[pool.uid].template_fingerprint == pool.template_fingerprint:

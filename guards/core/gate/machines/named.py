@@ -64,7 +64,7 @@ def note_named_machine(poll: Poll) -> RunState:
 
 def _first_pin(poll: Poll) -> NamedMachine:
     if machine := named_machine(poll):
-        return NamedMachine(machine.uid, pool_key(machine.scope, machine.pool))
+        return NamedMachine(machine.uid, "" if machine.orphan_reason else pool_key(machine.scope, machine.pool))
     name = poll.parameters.replace_machine
     stored = gate_of(poll.snapshot).records.replacements
     pool_keys = [record.pool_key for record in stored if name in (record.name, record.removed_machine_name)]

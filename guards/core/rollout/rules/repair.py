@@ -6,7 +6,7 @@ and fails if another one goes down. After a failed `afterMachine` hook, it still
 
 It ends where an ordinary run would wait for an operator. For example, w-1 and w-2 are down, and the operator names only
 w-1. The run replaces w-1, and then ends at the rule that protects w-2's data. It does wait for whatever only needs
-time, such as a soak time or `repairAfter`.
+time, such as a soak time or `repairAfter`. A run with `--replace` for a machine that is down ends by the same rules.
 """
 
 from collections.abc import Iterator
@@ -23,6 +23,7 @@ from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.last_copies import down_machines_with_data
+from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, holds_no_data
 from guards.core.gate.plan import PoolGatePlan, is_in_step, permits_to_grant, plan
@@ -47,7 +48,7 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
     counts = count_scope(poll, Scope.CONTROL_PLANE)
     if counts.unexcused_missing_count > 1:
         members_down = f"{counts.missing_count} of {counts.replicas}"
-        text = f"control-plane: {members_down} members are down, and a repair run allows one"
+        text = f"control-plane: {members_down} members are down, and a {_run_kind(poll)} allows one"
         yield Finding("quorum", with_causes(text, counts.not_ready_machines), gist=text)
 
     unavailable = exclude_deleting(find_unavailable_machines(poll.snapshot))
@@ -56,8 +57,12 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
     removed = [machine for machine in unpermitted if not holds_no_data(poll, machine)]
     newly_down = [machine for machine in failed + removed if machine.uid not in damaged_uids(poll)]
     if newly_down:
-        text = f"{join_machine_names(newly_down)} became unavailable during the repair run"
+        text = f"{join_machine_names(newly_down)} became unavailable during the {_run_kind(poll)}"
         yield Finding("repair", with_causes(text, newly_down), gist=text)
+
+
+def _run_kind(poll: Poll) -> str:
+    return "run with --replace" if poll.parameters.replace_machine else "repair run"
 
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:
@@ -194,6 +199,9 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
     same run again is dropped, because that run would stop at the same obstacle.
     """
     repeat_command = commands.submit_named_machines(poll)
+    if machine_to_delete(poll):  # the general remedies would be those for deleting it without a run
+        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
+        return replace(cause, remedies=(*cause.remedies, replace(suggest_rerun(repeat_command), loss=loss)))
     suggestions = []
     for remedy in suggest_remedies(poll):
         only_repeats = remedy.commands == (repeat_command,) and not remedy.first
@@ -202,7 +210,7 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
     suggestions += _remedies_of_cause(cause)
     if not _outlasts_repair_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        repeat = suggest_rerun(repeat_command, "repeat the repair run once the cause is fixed")
+        repeat = suggest_rerun(repeat_command, f"repeat the {_run_kind(poll)} once the cause is fixed")
         suggestions.append(replace(repeat, loss=loss))
     return replace(cause, remedies=tuple(suggestions))
 

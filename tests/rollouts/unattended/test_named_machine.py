@@ -1,0 +1,57 @@
+"""A run with `--replace` ends no stop, and nothing repeats it or continues it as a rollout."""
+
+import pytest
+
+from tests.rollouts.unattended.installation import PASS
+from tests.rollouts.unattended.recipes import settle, start
+from tests.support.rollouts.lab import HOUR
+
+pytestmark = pytest.mark.thorough
+
+
+def test_stopped_rollout_stays_stopped(install):
+    site = install("all", workers={"w": 3})
+    start(site, "w")
+    site.stop()
+    site.live(PASS)
+    site.submit(replaceMachine="w-3")
+    assert settle(site).exit == 0
+    site.push("cp")
+    site.live(HOUR)
+    assert site.removed == ["w-1", "w-3"]
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_backstop_continues_nothing_after_a_lost_pod(install, is_deleted):
+    site = install("continue")
+    site.push("w")
+    run = site.submit(replaceMachine="w-2")
+    site.person.deletes = is_deleted
+    site.live(until=lambda: site.removed if is_deleted else site.grants)
+    run.lose_pod()
+    site.live(HOUR)
+    assert (site.automatic_runs, site.removed) == ([], ["w-2"] * is_deleted)
+
+
+@pytest.mark.parametrize("button", ["retry", "resubmit"])
+def test_buttons_of_argo_give_no_second_go_ahead(install, button):
+    site = install("continue")
+    site.push("w")
+    run = site.submit(replaceMachine="w-2")
+    site.person.deletes = False
+    assert settle(site).exit == 3
+    site.live(PASS)
+    site.retry(run, repeats_steps=True) if button == "retry" else site.resubmit(run)
+    assert (settle(site).exit, len(site.grants), site.removed) == (3, 1, [])
+
+
+@pytest.mark.parametrize("flags", ["", "--after-machine"])
+def test_stop_revokes_the_go_ahead(install, flags):
+    site = install("continue")
+    site.submit(replaceMachine="w-2")
+    site.person.deletes = False
+    site.live(until=lambda: site.grants)
+    site.stop(flags)
+    site.live(45)
+    site.person.deletes = True
+    assert (settle(site).exit != 0, site.removed) == (True, [])
