@@ -91,7 +91,7 @@ def test_all_invalid_step_parameters_are_reported_in_one_error() -> None:
         read_parameters({"clusterName": "x", "scope": "y", "pollInterval": "30"})
 
 
-@pytest.mark.parametrize("contract", ["1", "2", "4", ""])
+@pytest.mark.parametrize("contract", ["1", "2", "3", "5", ""])
 def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation(contract: str) -> None:
     with pytest.raises(BadInput, match=f"contract '{contract}'.*capi-rollout export") as caught:
         read_parameters({"contract": contract, "clusterName": "?", "new": "1"})

@@ -71,6 +71,26 @@ def test_outside_a_window_only_a_repair_run_takes_a_machine_that_has_been_in_ser
     assert violated(new, **{"windows": "22:00 2h"} | state) == expected
 
 
+def go_ahead(name: str) -> Permit:
+    return Permit(MACHINE, name, f"uid-{name}", go_ahead_of="run-1")
+
+
+@pytest.mark.parametrize(
+    ("new", "named", "state", "expected"),
+    [
+        (go_ahead("w-2"), "w-2", {"cp": OLD, "windows": "22:00 2h"}, set()),
+        (go_ahead("w-1"), "w-2", {}, {"named"}),
+        (go_ahead("w-2"), "", {}, {"named"}),
+        (CP_1, "cp-1", {"cp": OLD}, {"named"}),
+        (WORKER, "w-1", {"w": OLD}, {"named"}),
+        (go_ahead("w-2"), "w-2", {"w": OLD, "permits": [OTHER_POOL], "x": OLD}, {"budget"}),
+        (OTHER_POOL, "", {"x": OLD, "permits": [go_ahead("w-2")]}, {"budget"}),
+    ],
+)
+def test_named_machine_alone_gets_a_go_ahead_which_counts_like_a_permit(new, named, state, expected) -> None:
+    assert violated(new, replaceMachine=named, **state) == expected
+
+
 def test_target_of_a_permit_must_belong_to_a_pool() -> None:
     assert violated(CP_1, cp="old+orphaned old old") == {"target"}
 

@@ -101,3 +101,11 @@ def test_further_failure_ends_the_run() -> None:
     lab.on_removal("w-2", faults.not_ready, lab, "w-1")
     replace_machine(lab, "w-2", HOUR).refused("repair")
     assert lab.removed == ["w-2"]
+
+
+def test_no_other_machine_is_remediated() -> None:
+    lab = Lab(remediator=True)
+    lab.plan("w-4", ready=NEVER)
+    remediation = {"maxRemediations": "2", "remediate": "reboot-delete", "stuckAfter": "1m"}
+    run = replace_machine(lab, "w-2", HOUR, **remediation)
+    assert (run.exit, run.logged("act"), lab.removed) == (4, "", ["w-2"])

@@ -79,10 +79,11 @@ def test_schedule_is_skipped() -> None:
     assert (run.exit, run.suspensions, lab.removed) == (0, [], ["w-2"])
 
 
-def test_run_succeeds_after_a_suspension_for_the_soak_time() -> None:
+def test_run_succeeds_after_a_suspension_and_a_commit() -> None:
     lab = Probing()
-    lab.at(1200, lambda: lab.commit("w"))
-    run = replace_machine(lab, "w-2", 3 * 3600, **canary(soak="2h"))
+    lab.check(lambda: not lab.removed or lab.seconds > 3000)
+    lab.at(2400, lambda: lab.commit("w"))
+    run = replace_machine(lab, "w-2", 2 * 3600, queue=True)
     assert (run.exit, bool(run.suspensions), lab.removed) == (0, True, ["w-2"])
 
 

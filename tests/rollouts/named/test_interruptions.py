@@ -5,7 +5,7 @@ import pytest
 from guards.core.gate import holds
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, BEFORE, Hooked
-from tests.support.rollouts.lab import HOUR, LONG_SOAK, Lab
+from tests.support.rollouts.lab import HOUR, Lab
 from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import permit_edits
 from tests.support.simulator.extra_faults import recover
@@ -31,16 +31,11 @@ def test_held_run_ends_soon_after_its_command(is_killed: bool) -> None:
     lab.run(2 * HOUR).succeeded()  # it needs no acknowledgement
 
 
-def test_run_does_not_suspend_itself_while_the_command_waits() -> None:
-    lab = Lab("w")
-    lab.run(until=lambda: lab.is_ready("w-4"), **LONG_SOAK)
-    lab.stop_run()
-    lab.advance(5)
-    person = attend(lab, "w-3")
-    lab.after(600, person.interrupt)
-    run = lab.run(replaceMachine="w-3", **LONG_SOAK)
-    run.refused("go-ahead")
-    assert (run.suspensions, lab.removed) == ([], ["w-1"])
+def test_held_run_of_a_fleet_frees_its_slot_by_ending() -> None:
+    lab = Hooked()
+    lab.check(lambda: False)
+    run = replace_machine(lab, "w-2", HOUR, queue=True)
+    assert (run.exit, run.suspensions, lab.grants) == (4, [], [])
 
 
 def test_unused_go_ahead_is_given_once_and_its_hooks_are_named() -> None:

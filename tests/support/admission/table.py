@@ -52,6 +52,7 @@ def _add(table: dict[str, Case], cases: dict[str, Case], prefix: str = "", **com
 MACHINE, SET, NEW = machine("a"), machine_set("a"), machine_set("new")
 TWO_READY = machine_set("two-ready", counts={"readyReplicas": 2})
 PINNED = {"currentSets": {"workers": "current"}}
+GO_AHEAD = {"goAheads": permit("Machine", run="run", expiresAt=LATER)["permits"]}
 OPEN_POOL, OPEN_CLUSTER = override("MachineDeployment/workers"), override("Cluster/a")
 
 # A control-plane machine leaves etcd, or starts an in-place update.
@@ -62,6 +63,7 @@ for _name, _write in (("leaving: ", LEAVE), ("updating: ", UPDATE)):
         REJECTED,
         {
             "no permit": Case(MACHINE, _write),
+            "go-ahead": Case(MACHINE, _write, GO_AHEAD),
             "expired permit": Case(MACHINE, _write, permit("Machine", expiresAt=THEN), says="permit has expired"),
             "permit before the last update": Case(UPDATED, _write, permit("Machine", grantedAt=BEFORE)),
             "permit as old as the last update": Case(UPDATED, _write, permit("Machine", grantedAt=CHANGED)),

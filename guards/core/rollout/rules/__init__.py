@@ -5,4 +5,5 @@
 - A hold that never ends: `dead_ends` fails the run, and `deadlock` pages an operator
 - Deliberate waits: `waiting` pauses the timeouts, and `suspension` suspends the Workflow
 - When a repair run ends: `repair`. When a run that was asked to stop does: `stopping`
+- When a run with `--replace` ends without its machine: `named_machine`
 """

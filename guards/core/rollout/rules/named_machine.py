@@ -1,42 +1,21 @@
-"""Decide when a run with `--replace` is finished, and when it ends without its machine.
+"""Decide when a run with `--replace` ends without its machine, and word its first and last status messages.
 
-Such a run is done once the named machine's pool is complete again and the replacement has closed, whatever else is
-outdated. It ends early if it must refuse the machine, or if nobody is there to delete it.
+It ends early if it must refuse the machine, is stopped, or has nobody to delete it. Otherwise it is done once that
+machine's pool is complete again (`tracking.completion`) and the replacement has closed, whatever else is outdated.
 """
 
-from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import describe_successor, replace_refusals
 from guards.core.gate.machines.accounting import usable_permits
-from guards.core.gate.machines.damage import damaged_uids
-from guards.core.gate.machines.named import has_unused_go_ahead, machine_to_delete, named_machine, named_pool
+from guards.core.gate.machines.named import has_unused_go_ahead, machine_to_delete, named_pool
 from guards.core.gate.replacements.running_hooks import has_running_hooks
-from guards.core.poll import Poll, is_available, is_past_min_ready
+from guards.core.poll import Poll
 from guards.core.undone import describe_unused_preparations
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy
-
-
-def replacement_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
-    """Return what the named machine's pool still lacks, if it is in `scopes`."""
-    pool = named_pool(poll)
-    if pool is None or pool.scope not in scopes:
-        return []
-    if machine := named_machine(poll):
-        return [f"{pool}: {machine.name} is {'being deleted' if machine.deleting_since else 'to be replaced'}"]
-
-    machines = poll.snapshot.machines_in_pool(pool)
-    if len(machines) < pool.replicas:
-        return [f"{pool}: {len(machines)} machines of {pool.replicas}"]
-    staying_down = damaged_uids(poll) if poll.is_repairing else frozenset()
-    unsettled = [each for each in machines if not (is_available(each) and is_past_min_ready(each))]
-    if awaited := [each for each in unsettled if each.uid not in staying_down]:
-        return [f"{pool}: {join_machine_names(awaited)} not available"]
-    return [f"{pool}: {problem}" for problem in pool.health_problems]
 
 
 def is_ending_unreplaced(poll: Poll) -> bool:

@@ -13,7 +13,8 @@ from datetime import datetime, timedelta
 from itertools import chain
 
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
-from guards.core.gate.machines.damage import machines_in_transition
+from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
+from guards.core.gate.machines.named import named_machine, named_pool
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Snapshot
@@ -25,10 +26,9 @@ from guards.core.poll import (
     is_past_min_ready,
     is_settling_after_update,
 )
-from guards.core.rollout.rules.named_machine import replacement_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition
-from guards.core.wording import join_truncated, names_with_verb
+from guards.core.wording import join_machine_names, join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
@@ -43,13 +43,31 @@ _MAX_REASONS_LENGTH = 640  # split among the machines that it names
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
     if poll.parameters.replace_machine:
-        return replacement_work_left(poll, scopes)
+        return _replacement_left(poll, scopes)
     if poll.parameters.repair:
         return _repairs_left(poll, scopes)
     skipped_uids = {pool.uid for pool in poll.skipped_pools}
     pools = [pool for pool in pools_in_order(poll) if pool not in poll.unnamed_pools]
     order = sorted(pools, key=lambda pool: pool.uid in skipped_uids)
     return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
+
+
+def _replacement_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Return what the named machine's pool still lacks, if it is in `scopes`."""
+    pool = named_pool(poll)
+    if pool is None or pool.scope not in scopes:
+        return []
+    if machine := named_machine(poll):
+        return [f"{pool}: {machine.name} is {'being deleted' if machine.deleting_since else 'to be replaced'}"]
+
+    machines = poll.snapshot.machines_in_pool(pool)
+    if len(machines) < pool.replicas:
+        return [f"{pool}: {len(machines)} machines of {pool.replicas}"]
+    staying_down = damaged_uids(poll) if poll.is_repairing else frozenset()
+    unsettled = [each for each in machines if not (is_available(each) and is_past_min_ready(each))]
+    if awaited := [each for each in unsettled if each.uid not in staying_down]:
+        return [f"{pool}: {join_machine_names(awaited)} not available"]
+    return [f"{pool}: {problem}" for problem in pool.health_problems]
 
 
 def _repairs_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
