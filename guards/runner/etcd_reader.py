@@ -20,7 +20,7 @@ class EtcdReader:
     """Adds the members' answers to each snapshot. Not thread-safe.
 
     A query can take seconds, and a go-ahead needs a recent snapshot. So `ask` comes before the cluster is read, and
-    goes to the machines of the previous snapshot.
+    goes to the machines of the previous snapshot. Only the first query follows its snapshot.
     """
 
     talos: TalosMachines
@@ -41,12 +41,15 @@ class EtcdReader:
             self._targets = ()
             return snapshot
 
+        is_first = not self._targets
         # A machine that is down would only make each query wait for its time limit.
         self._targets = tuple(
             TalosTarget(machine.uid, machine.name, machine.node_name, machine.addresses, is_control_plane=True)
             for machine in snapshot.machines_in_scope(Scope.CONTROL_PLANE)
             if is_ready(machine) and not machine.deleting_since
         )
+        if is_first:
+            self.ask(fresh=True)
         return replace(snapshot, etcd_answers=self._answers, talos_access_problem=self._find_access_problem())
 
     def _is_involved(self, snapshot: Snapshot) -> bool:

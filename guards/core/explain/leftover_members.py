@@ -20,10 +20,10 @@ After a longer time, the step would already count as deadlocked.
 """
 
 
-def leftover_member_findings(poll: Poll) -> Iterator[Finding]:
-    """Yield a finding for each deleted machine whose member has outlived it, as far as is known."""
+def leftover_member_findings(poll: Poll, grace: timedelta = _AUDIT_TIME) -> Iterator[Finding]:
+    """Yield a finding for each deleted machine whose member has outlived it by `grace`, as far as is known."""
     for record in open_replacements(poll):
-        if not record.etcd_member_id or not record.gone_at or timestamp_age(record.gone_at, poll) < _AUDIT_TIME:
+        if not record.etcd_member_id or not record.gone_at or timestamp_age(record.gone_at, poll) < grace:
             continue
         pool = find_record_pool(poll, record)
         if is_listed(poll, record.etcd_member_id) or not (pool and pool.etcd_healthy):

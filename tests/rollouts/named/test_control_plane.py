@@ -9,6 +9,7 @@ from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.timing import NEVER
 from guards.talos.ports import NoCredential
+from tests.rollouts.workloads.test_from_the_rules import Kubelets
 from tests.support.rollouts.harness import Cluster, Run
 from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import permit_edits
@@ -242,7 +243,13 @@ def test_member_is_not_gone_while_etcd_cannot_be_asked():
 def test_member_id_outlives_the_pod():
     cluster = missing_the_audit()
     command = removal_command(cluster, "cp-2")
-    cluster.on_removal("cp-2", setattr, cluster, "abandon_at", 0)
+
+    def lose_pod_at_the_go_ahead(body, send):
+        if body.get("status", {}).get("goAheads") and not cluster.removed:
+            cluster.abandon_at = 0
+        return send()
+
+    cluster.around_write = lose_pod_at_the_go_ahead
     lost = replace_machine(cluster, "cp-2")
     cluster.advance(600)
     lost.fail_pod()
@@ -314,3 +321,14 @@ def test_successor_that_never_joins_can_be_replaced_in_its_turn():
     cluster.advance(1800)
     replace_dead(cluster, "cp-4").succeeded()
     assert members(cluster) == ["cp-1", "cp-3", "cp-5"]
+
+
+def test_run_for_a_dead_machine_awaits_the_member_although_it_awaits_no_workload():
+    cluster = Kubelets()
+    cluster.without_static_pods = {"cp-4"}
+    kill(cluster, "cp-2")
+    for name in ("cp-1", "cp-3"):
+        cluster.on_removal("cp-2", faults.fail_talos_api, cluster, name, NoAnswerReason.UNREACHABLE)
+    run = replace_machine(cluster, "cp-2", 1800, repairMachines="cp-2", preconditions="workloads")
+    assert cluster.removed == ["cp-2"]
+    assert run.exit != 0

@@ -27,7 +27,6 @@ def poll() -> Poll:
     cluster = Cluster()
     parameters = Run(cluster, replaceMachine="cp-2").parameters
     poller = new_poller(Environment(cluster, cluster, etcd=cluster.talos), parameters)
-    poller.poll(full_read=True)
     snapshot = poller.poll(full_read=True)
     return Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
 
