@@ -12,6 +12,7 @@ import pytest
 
 from tests.meta.seeded import (
     edge_bugs,
+    fault_bugs,
     guard_bugs,
     overlay_bugs,
     preflight_bugs,
@@ -37,6 +38,7 @@ TABLES = (
     talos_bugs,
     trigger_bugs,
     overlay_bugs,
+    fault_bugs,
 )
 BUGS = tuple(bug for table in TABLES for bug in table.BUGS)
 ROOT = Path(__file__).parents[3]
