@@ -11,6 +11,7 @@ from guards.core.checkpoint import with_history
 from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
 from guards.core.gate import commands
 from guards.core.gate.conditions.faults import machines_to_go_again
+from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
 from guards.core.gate.holds.order import control_plane_run_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
@@ -106,6 +107,8 @@ def _describe_fault(poll: Poll) -> list[str]:
         wait = poll.run_state.broken_workloads.get(record.successor_name)
         if wait and record.workload_baseline:
             causes.append(wait.reason)
+    if untested_names := last_untested_names(poll):
+        causes.append(describe_untested(untested_names))
     if not causes:
         return []
 

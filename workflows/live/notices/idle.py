@@ -19,6 +19,7 @@ from guards.core.explain.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.conditions.faults import machines_to_go_again
+from guards.core.gate.conditions.node_tests import accept_untested_remedy, describe_untested, last_untested_names
 from guards.core.gate.conditions.whole_cluster import describe_owed, needs_last_survey, skip_cluster_remedy
 from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -70,6 +71,20 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
     baseline = rollout_baseline(situation.poll)
     if baseline and baseline.owed_names:
         yield _owed_workloads_notice(situation.poll, baseline, submit_remedies)
+    if untested_names := last_untested_names(situation.poll):
+        yield _untested_notice(situation.poll, untested_names)
+
+
+def _untested_notice(poll: Poll, names: tuple[str, ...]) -> Insight:
+    cause = f"as the last run saw, {describe_untested(names)}"
+    return Insight(
+        level=Level.WARNING,
+        rule="baseline",
+        what=cause,
+        cause=cause,
+        impact="No healthy machine goes until they pass on some Node, or are waived or accepted.",
+        remedies=(_inspect_owed(names[0]), accept_untested_remedy(poll)),
+    )
 
 
 def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
@@ -107,10 +122,12 @@ def _held_rollout_notice(
     details = [message]
     impact = "Nothing is removed until a run permits it."
     for pool_plan in held_plans:
-        if pool_plan.allowed_removals:
+        if pool_plan.allowed_removals and not last_untested_names(situation.poll):
             impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
             details.append(impact)
             break
+    if names := _names_to_go_again(situation.poll):
+        impact += f" A run that you submit replaces {names} again, although a workload is broken."
     if released := [str(pool) for remedy in submit_remedies for pool in pools_released_by(situation.poll, remedy)]:
         impact += f" That run ends the stop, and rolls out {join_truncated(released)}."
     return Insight(
@@ -123,13 +140,19 @@ def _held_rollout_notice(
     )
 
 
+def _names_to_go_again(poll: Poll) -> str:
+    """Name the machines that a person's run replaces again although a workload is owed, if there are any."""
+    baseline = rollout_baseline(poll)
+    machines = machines_to_go_again(poll) if baseline and baseline.owed_names else []
+    return join_machine_names(machines) if machines else ""
+
+
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
     text = "start a run"
     if unacknowledged_failures(situation):
         text = f"acknowledge the failure and {text}"
-    baseline = rollout_baseline(situation.poll)
-    if baseline and baseline.owed_names and (machines := machines_to_go_again(situation.poll)):
-        text += f", which replaces {join_machine_names(machines)} with the present spec although a workload is broken"
+    if names := _names_to_go_again(situation.poll):
+        text += f", which replaces {names} with the present spec although a workload is broken"
     for record in known_open_replacements(situation):
         successor = find_successor(situation.poll, record)
         # The operator may expect a newer commit to replace a successor on which a hook has failed. The run does not

@@ -31,6 +31,7 @@ from guards.core.gate.replacements.records import open_replacements
 from guards.core.gate.replacements.rollout_machines import (
     has_fault,
     has_its_first_spec,
+    is_behind_an_upgrade,
     is_from_this_rollout,
     is_released,
     is_starting,
@@ -102,6 +103,8 @@ def machines_to_go_again(poll: Poll) -> list[Machine]:
     """Return the machines that a person's run with the poll's parameters may replace although a fault lasts."""
     machines = []
     for pool in poll.pools:
+        if is_behind_an_upgrade(poll, pool):
+            continue
         for machine in poll.snapshot.machines_in_pool(pool):
             is_pending = machine.outdated_reasons and not machine.deleting_since
             if is_pending and is_from_this_rollout(poll, machine) and not _is_upgrade(pool, machine):

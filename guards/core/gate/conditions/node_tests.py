@@ -5,10 +5,11 @@
 - A Node that fails a test is not healthy, so it may itself go. Its successor must pass that test.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from guards.core.gate import commands
 from guards.core.gate.machines.removals import Removal, removal_candidates
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.baselines import describe_regressions, relaxed_config_remedy, waiver_remedies
 from guards.core.gate.replacements.cluster_baseline import renewed_baseline, untested_workloads
 from guards.core.model import Machine, Pool
@@ -24,21 +25,36 @@ def untested_waits(poll: Poll, key: str) -> Iterator[Wait]:
     untested = untested_workloads(poll)
     if not untested:
         return
-    names = {workload.name for workload in untested}
-    tests = ", ".join(test for test in NodeTest if node_test_name(test) in names)
     regressions = list(dict.fromkeys(workload.regression for workload in untested))
-    skip_text = "if this rollout is to fix that, accept the failures, so that no successor must pass those tests"
-    skip = Remedy(skip_text, commands.cli(poll, "gate skip", "--workloads"), Risk.SAFEGUARDS)
+    skip = accept_untested_remedy(poll)
     deploy, opt_out = node_test_setup_remedies(poll)
     yield Wait(
         "baseline",
-        f"these node tests pass on no Ready Node: {tests}",
+        describe_untested([workload.name for workload in untested]),
         detail=describe_regressions(regressions),
         key=key,
         remedies=(*regressions[0].remedies, deploy, skip, *waiver_remedies(poll, regressions), opt_out),
         is_failed_read=True,  # so that it pages only after `stuckAfter`: the test may just have been deployed
         awaited_description="the node test",
     )
+
+
+def last_untested_names(poll: Poll) -> tuple[str, ...]:
+    """Return the tests that worked on no Node at the last run's survey, if they would hold a machine of the next."""
+    baseline = tracked_records(poll).cluster_baseline
+    if baseline is None or not poll.parameters.tests_nodes:
+        return ()
+    return baseline.untested_names if any(machine.outdated_reasons for machine in poll.machines) else ()
+
+
+def describe_untested(names: Collection[str]) -> str:
+    tests = ", ".join(test for test in NodeTest if node_test_name(test) in names)
+    return f"these node tests pass on no Ready Node: {tests}"
+
+
+def accept_untested_remedy(poll: Poll) -> Remedy:
+    text = "if this rollout is to fix that, accept the failures, so that no successor must pass those tests"
+    return Remedy(text, commands.cli(poll, "gate skip", "--workloads"), Risk.SAFEGUARDS)
 
 
 def node_test_setup_remedies(poll: Poll) -> tuple[Remedy, Remedy]:

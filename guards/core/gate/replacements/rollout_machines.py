@@ -12,7 +12,12 @@ from dataclasses import replace
 
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.machines.versions import revert_limit
+from guards.core.gate.machines.versions import (
+    could_join_now,
+    parse_version_numbers,
+    revert_limit,
+    waits_for_control_plane,
+)
 from guards.core.gate.replacements.cluster_baseline import (
     has_current_survey,
     latest_survey,
@@ -184,6 +189,30 @@ def has_further_commit(poll: Poll, pool: Pool) -> bool:
     return any(machine.outdated_reasons and is_from_this_rollout(poll, machine) for machine in machines)
 
 
+def is_behind_an_upgrade(poll: Poll, pool: Pool) -> bool:
+    """Return whether the workers can get no successor before an upgrade of the control plane, which a fault holds."""
+    if pool.scope is not Scope.WORKERS or not _versions_to_upgrade(poll):
+        return False
+    return waits_for_control_plane(poll.snapshot, pool) or not could_join_now(poll.snapshot, pool)
+
+
+def _versions_to_upgrade(poll: Poll) -> list[str]:
+    """Return the Kubernetes version of each control-plane machine that is older than its pool's."""
+    return [
+        machine.version
+        for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
+        for machine in poll.snapshot.machines_in_pool(pool)
+        if machine.version and parse_version_numbers(machine.version) < parse_version_numbers(pool.version)
+    ]
+
+
+def _version_to_restore(poll: Poll) -> str:
+    """Return the version before an upgrade that no control-plane machine has had yet. Otherwise return ""."""
+    versions = _versions_to_upgrade(poll)
+    has_begun = len(versions) < len(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+    return "" if has_begun else max(versions, key=parse_version_numbers, default="")
+
+
 def revert_commit_remedy(poll: Poll) -> Remedy:
     """Return the advice to take a bad commit back, with the versions that the control plane must keep.
 
@@ -192,6 +221,13 @@ def revert_commit_remedy(poll: Poll) -> Remedy:
     changed = [pool for pool in poll.snapshot.pools if has_further_commit(poll, pool)]
     if not changed:
         return safe_remedy(REVERT_COMMIT_REMEDY.text + revert_limit(poll.snapshot))
+
+    blocked = join_truncated(str(pool) for pool in changed if is_behind_an_upgrade(poll, pool))
+    if blocked and (version := _version_to_restore(poll)):
+        return safe_remedy(
+            f"revert the Kubernetes version to {version} in every pool, because {blocked} gets no new machine before "
+            "the control plane's upgrade, which waits for the workloads"
+        )
 
     text = f"if the present spec of {join_truncated(map(str, changed))} is at fault, commit one that has worked"
     unchanged = []

@@ -127,9 +127,12 @@ def test_run_follows_a_commit_that_was_seen_within_a_minute_of_its_submission(st
     assert follows_commit(during(stored), submitted_at) is follows
 
 
-def test_preview_names_the_rollouts_outdated_machines_except_those_that_leave_or_would_be_upgraded():
-    poll = during(baseline(new="cp-1 cp-2 w-1 w-2 w-3"), cp="old+v1.34 old old", w="old+deleting old new")
-    assert [machine.name for machine in machines_to_go_again(poll)] == ["cp-2", "w-2"]
+@pytest.mark.parametrize(
+    ("control_plane", "expected"), [("old old old", ["cp-1", "cp-2", "w-2"]), ("old+v1.34 old old", ["cp-2"])]
+)
+def test_preview_names_the_rollouts_outdated_machines_unless_they_leave_or_need_an_upgrade(control_plane, expected):
+    poll = during(baseline(new="cp-1 cp-2 w-1 w-2 w-3"), cp=control_plane, w="old+deleting old new")
+    assert [machine.name for machine in machines_to_go_again(poll)] == expected
 
 
 UNSEEN = owing(released="w-1", surveying_run_uid="earlier")

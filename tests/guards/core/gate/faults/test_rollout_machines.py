@@ -205,3 +205,9 @@ def test_machines_that_are_recreated_from_the_old_template_are_old_in_each_pool(
 def test_machine_that_is_recreated_from_the_rollouts_template_is_released():
     poll = during(owing(new="w-3"), w="old old new", records=[replaced_by("w-3", cause=Cause.UNPERMITTED)])
     assert renewed(with_machine(poll, "w-3", outdated_reasons=("another template",))).released_names == ("w-3",)
+
+
+@pytest.mark.parametrize(("last", "is_advised"), [("old+v1.34", True), ("new", False)])
+def test_revert_of_the_version_is_advised_only_until_a_control_plane_machine_has_it(last, is_advised):
+    poll = during(owing(released="w-1"), cp=f"old+v1.34 old+v1.34 {last}")
+    assert ("version to v1.34" in revert_commit_remedy(poll).text) is is_advised
