@@ -36,12 +36,18 @@ def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
 
     In a rollout that goes pool by pool, the command names the unfinished pools in place of `scope`.
     """
+    if name := situation.poll.parameters.replace_machine:  # any other run would roll out a pending commit
+        return replace_command(situation, name)
     flags = [f"--pool {name}" for name in pools_to_resume(situation.poll, situation.request_record)]
     if scope is not Scope.ALL and not flags:
         flags.append(f"--scope {scope}")
     if unacknowledged_failures(situation):
         flags.append("--acknowledge")
     return cli_command("submit", situation, *flags, "--watch")
+
+
+def replace_command(situation: Situation, machine_name: str) -> str:
+    return cli_command("submit", situation, f"--replace {machine_name}", "--watch")
 
 
 def continue_command(situation: Situation) -> str:

@@ -145,7 +145,8 @@ class SituationReader:
         if run and (run.is_active or self.run_name):
             followed_run = run
         parameters = merge_run_parameters(self.parameters, followed_run)
-        return parameters.model_copy(update={"workflow_namespace": self.run_namespace})
+        active_name = run.name if run and run.is_active else ""
+        return parameters.model_copy(update={"workflow_namespace": self.run_namespace, "workflow_name": active_name})
 
     def request_record_with_outcome(self, lease_state: LeaseState, holder: LeaseHolder | None) -> RequestRecord:
         """Return the record that `read_lease` has read, completed if its run was terminated or deleted.

@@ -101,6 +101,10 @@ class Run:
         return tuple(self.parameters.get("pools", "").replace(",", " ").split())
 
     @property
+    def named_machine(self) -> str:
+        return self.parameters.get("replaceMachine", "")
+
+    @property
     def is_active(self) -> bool:
         """Whether the run is queued or running."""
         return self.result is None

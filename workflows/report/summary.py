@@ -208,6 +208,8 @@ def _first_clause(event: Mark) -> str:
 
 def format_origin(report: Report) -> str:
     selection = f"pools {', '.join(report.run.pools)}" if report.run.pools else f"scope {report.run.scope}"
+    if report.run.replaces:
+        selection = f"machine {report.run.replaces}"
     return f"{selection}, started by {describe_initiator(report.run)}"
 
 

@@ -38,7 +38,8 @@ from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_B
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import cluster_command
-from workflows.live.next_run import cli_command, continue_command, unacknowledged_failures
+from workflows.live.named_machine import last_named_machine
+from workflows.live.next_run import cli_command, continue_command, replace_command, unacknowledged_failures
 from workflows.live.notices.stopped import (
     can_finish_machine,
     finishable_replacements,
@@ -186,6 +187,9 @@ def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
     if active_overrides(snapshot):
         yield "An override still admits removals. To close it:"
         yield gate_close_line
+    elif name := last_named_machine(situation):
+        yield f"To go on with the replacement of {name} alone:"
+        yield f"  {replace_command(situation, name)}"
     elif needs_run or is_recorded:
         state = "The rollout is held, and so is every later commit" if is_recorded else "The rollout is held"
         if not needs_run and any(pool.is_exempt for pool in snapshot.pools):

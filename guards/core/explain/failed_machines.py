@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.explain.manual_repairs import manual_delete_remedy, sibling_machines
 from guards.core.explain.new_machines import is_starting
+from guards.core.explain.replace_runs import removal_remedies
 from guards.core.explain.stopped_pools import stop_outlasts_commit
 from guards.core.gate import commands
 from guards.core.gate.machines.damage import recorded_last_copies
@@ -148,12 +149,13 @@ def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]
     return at_risk
 
 
-def wipe_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
-    """Yield how to delete a failed machine by hand, which wipes it and needs no permit."""
+def wipe_remedies(poll: Poll, failure: FailedMachine, *, active: bool) -> Iterator[Remedy]:
+    """Yield how to replace a failed machine that no controller removes, which wipes it."""
     pool, machine = failure.pool, failure.machine
     condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
     if pool.scope is Scope.CONTROL_PLANE:
-        yield manual_delete_remedy(poll, machine, condition_text)
+        yield from removal_remedies(poll, machine, manual_delete_remedy(poll, machine, condition_text), active=active)
     elif machine.node_name and machine.node_ready_status is not Ready.TRUE:
         delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
-        yield Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)
+        by_hand = Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)
+        yield from removal_remedies(poll, machine, by_hand, active=active)

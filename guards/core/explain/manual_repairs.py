@@ -2,7 +2,7 @@
 
 A permit only allows a removal, and the controller still chooses the machine. If it would choose a healthy one, the
 operator must mark the failed machine with the `delete-machine` annotation. If a control-plane provider removes nothing
-while etcd is unhealthy, the operator must delete the Machine.
+while etcd is unhealthy, the operator must replace the machine with `--replace`, or where that is refused, delete it.
 
 The gate does not hold a manual delete, so the operator must verify that etcd keeps its quorum without the machine.
 """
@@ -10,6 +10,7 @@ The gate does not hold a manual delete, so the operator must verify that etcd ke
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.explain.replace_runs import removal_remedies
 from guards.core.explain.unused_permits import passed_over_members
 from guards.core.gate import commands
 from guards.core.gate.conditions.remedies import marking_remedy
@@ -30,7 +31,7 @@ from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remed
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
     """Yield manual repair instructions for broken machines that no controller removes by itself."""
-    for finding in find_blocked_repairs(poll):
+    for finding in find_blocked_repairs(poll, active=bool(poll.parameters.workflow_name)):
         # A repair run reports by itself which machines to mark. Marking another one could get the run refused.
         if poll.parameters.repair and finding.rule == "delete-machine":
             continue
@@ -41,17 +42,17 @@ def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
             yield _advise_deleting(poll, machine, cause, condition=f"if {machine.name} stays")
 
 
-def find_blocked_repairs(poll: Poll) -> Iterator[Finding]:
+def find_blocked_repairs(poll: Poll, *, active: bool = False) -> Iterator[Finding]:
     """Yield instructions for the unavailable machines that stay until an operator marks or deletes them."""
     for pool_plan in plan(poll):
-        yield from _pool_repair_findings(poll, pool_plan)
+        yield from _pool_repair_findings(poll, pool_plan, active=active)
     # These control-plane machines had a permit, which their provider did not use.
     for machine in passed_over_members(poll):
         condition = f"if a retry does not remove {machine.name} and its data exists elsewhere{_last_copy_note(poll)}"
         yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
 
 
-def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan) -> Iterator[Finding]:
+def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan, *, active: bool) -> Iterator[Finding]:
     """Yield advice for each failed machine of one pool that its controller will not remove unaided.
 
     Suppose that w-1 and w-2 are outdated, and w-2 is down. If their MachineSet would remove the healthy w-1 first, a
@@ -75,6 +76,9 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan) -> Iterator[Findi
             finding = _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
             if machine in passed_over_members(poll):  # the finding about its unused permit offers the delete
                 finding = replace(finding, remedies=())
+            else:
+                remedies = removal_remedies(poll, machine, finding.remedies[0], active=active)
+                finding = replace(finding, remedies=tuple(remedies))
             yield finding
         elif not _already_goes_first(poll, pool_plan, machine):
             yield _advise_marking(poll, pool, machine)

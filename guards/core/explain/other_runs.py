@@ -33,10 +33,15 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "pools": (), "repair": False, "repair_machines": (), "acknowledge": False}
+    # The run after one with --replace finishes that machine, unless the caller asks for another kind of run.
+    named_machine = poll.run_state.named_machine
+    if parameters.keys() - {"scope"}:
+        defaults["replace_machine"], named_machine = "", None
 
     workflow = replace(
         poll.run_state.workflow,
         is_stopping=False,
+        is_unattended=False,
         earlier_stop=Stop(),
         leaves_workers=False,
         left_pool_names=(),
@@ -53,6 +58,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
         pinned_pools={},
         backup_restore_evidence="",
         repair_target_uids=None,
+        named_machine=named_machine,
         is_read_only=True,
         waits=(),
     )

@@ -22,6 +22,7 @@ from guards.core.explain.repair_attempts import (
     machines_awaiting_host,
     simulate_attempt,
 )
+from guards.core.explain.replace_runs import find_replace_run
 from guards.core.gate.conditions.data_safety import max_open_replacements
 from guards.core.gate.machines.accounting import gate_of, scale_down_needs_permit
 from guards.core.gate.machines.health import DOWN_AFTER, is_down
@@ -109,7 +110,12 @@ def _spec_change_variants(poll: Poll, attempt: RepairAttempt, down: list[Machine
     pool = attempt.pool
     is_rolling_out = any(machine_set.is_outdated and machine_set.replicas for machine_set in pool.machine_sets)
     # While an up-to-date machine is down, Cluster API replaces no other. A new template outdates that machine too.
-    new_template_may_help = is_rolling_out and not all(machine.outdated_reasons for machine in down)
+    # One that has been in service needs no new template if `--replace` can take it.
+    new_template_may_help = is_rolling_out and any(
+        holds_no_data(poll, machine) or not find_replace_run(poll, machine)
+        for machine in down
+        if not machine.outdated_reasons
+    )
     yield attempt
     if new_template_may_help:
         yield replace(attempt, changes_template=True)

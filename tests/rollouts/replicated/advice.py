@@ -33,7 +33,7 @@ class Rank(IntEnum):
 
 RANKS = {
     Rank.ROUTINE: r"^capi-rollout approve|^argo resume|/nudge=",
-    Rank.NAME: r"^capi-rollout submit .*--machine ",
+    Rank.NAME: r"^capi-rollout submit .*--(machine|replace) ",
     Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
     Rank.REPAIR: r" patch .*finalizers",
     Rank.DELETE: r" delete machine\S* ",
@@ -55,7 +55,7 @@ class Printed:
     @property
     def machines(self) -> tuple[str, ...]:
         """The machines that the command deletes, or lets go."""
-        return tuple(re.findall(r"(?:delete machine\S*|--machine) (\S+)", self.command))
+        return tuple(dict.fromkeys(re.findall(r"(?:delete machine\S*|--machine|--replace) (\S+)", self.command)))
 
     @property
     def marked(self) -> tuple[str, ...]:

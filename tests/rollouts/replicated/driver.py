@@ -20,6 +20,7 @@ from tests.rollouts.replicated.repository import Repository
 from tests.rollouts.replicated.scenario import Scenario
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.replacing import attend
 
 MAX_RUNS = 30
 """Three lost hosts and a bad commit can take over 20, because the operator first tries all that gives up no data."""
@@ -96,10 +97,12 @@ class World:
         cluster = self.cluster
         if cluster.find("Workflow", QUEUED):
             cluster.drop_workflow(QUEUED)
+        if name := given.get("replaceMachine"):
+            self._attend(name, action)
         workflow = Workflow(cluster, given)
         run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
         run.budget_per_scope = given.get("budgetScope") == "scope"
-        run.repair = given.get("repair") == "true"
+        run.repair = given.get("repair") == "true" or bool(name)
         run.named = tuple(filter(None, given.get("repairMachines", "").split(",")))
         self.history.runs.append(run)
         workflow.execute()
@@ -110,6 +113,13 @@ class World:
         run.ended = cluster.seconds if run.outcome == "stopped" else workflow.steps[-1][2]
         record_message(self.recorder, run.message, run.ended)
         cluster.announce("run-ended")
+
+    def _attend(self, name: str, action: facts.Action | None) -> None:
+        """Play the rest of `submit --replace`. The model judges its delete as one that the operator has typed."""
+        attend(self.cluster, name)
+        self.recorder.deleted_by_hand.add(name)
+        if action:
+            self.recorder.ordered[name] = action
 
     def _is_done(self) -> bool:
         ended = self.history.runs[-1].outcome in ("completed", "skipped") and not self.terminal.submitted

@@ -27,6 +27,7 @@ from guards.shared.messages.remedies import Remedy, Start, inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, notice_from_finding, sort_by_severity
+from workflows.live.named_machine import with_unfinished_replacement
 from workflows.live.next_run import cli_command
 from workflows.live.notices.certificates import certificate_notices
 from workflows.live.notices.failures import failed_run_notices, refusal_notices, warn_against_new_run
@@ -51,6 +52,7 @@ from workflows.live.notices.runs import (
     failed_step_notices,
     pending_pod_notices,
     queue_notices,
+    replace_run_notices,
     unmonitored_rollout_notices,
 )
 from workflows.live.notices.stopped import stop_notices
@@ -60,6 +62,7 @@ from workflows.live.situation import Situation
 
 def collect_notices(situation: Situation) -> tuple[Insight, ...]:
     """Return all the errors, warnings and notes that `status` shows for the cluster, most severe first."""
+    situation = with_unfinished_replacement(situation)
     notices: list[Insight] = []
     remedies: list[Remedy] = []
     for source in NOTICE_SOURCES:
@@ -212,6 +215,7 @@ NOTICE_SOURCES: tuple[Callable[[Situation], Iterator[Insight]], ...] = (
     pending_work_notices,
     certificate_notices,
     run_limit_notices,
+    replace_run_notices,
     queue_notices,
     missing_data_notices,
     _open_remediation_notices,

@@ -21,13 +21,14 @@ from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, format_subject_and_cause, notice_from_finding
 from workflows.live.last_failure import RunFailure, can_submit, last_failure
-from workflows.live.next_run import cli_command, predict_refusals, unacknowledged_failures
+from workflows.live.named_machine import last_named_machine
+from workflows.live.next_run import cli_command, predict_refusals, replace_command, unacknowledged_failures
 from workflows.live.notices.holds import can_progress, format_unavailable_suffix
 from workflows.live.situation import Situation
 
@@ -130,6 +131,9 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     """Return the remedies for the machines' current state, then the stored ones."""
     stored_remedies = failure.applicable_remedies(situation.poll)
     command = _diagnosis_command(situation, failure)
+    name = last_named_machine(situation)
+    if name and not any(remedy.ends_with_a_run or remedy.purpose is Purpose.RERUN for remedy in stored_remedies):
+        stored_remedies += (suggest_rerun(replace_command(situation, name), f"repeat the replacement of {name}"),)
     if not can_submit(situation):
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:

@@ -44,7 +44,8 @@ from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster
 from guards.shared.messages.text import split_clauses
 from workflows.live.gate import Admission, admission_state, are_all_pools_gated
 from workflows.live.insight import Insight, Level
-from workflows.live.last_failure import can_submit
+from workflows.live.last_failure import can_submit, last_failure
+from workflows.live.named_machine import last_named_machine
 from workflows.live.next_run import submit_command, unacknowledged_failures
 from workflows.live.notices.quorum import lost_quorum_notices
 from workflows.live.notices.retries import has_lagging_successor, retry_remedies
@@ -58,7 +59,7 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
         return
 
     submit_remedies: tuple[Remedy, ...] = ()
-    if awaits_a_run(situation) and can_submit(situation):
+    if awaits_a_run(situation) and can_submit(situation) and not _has_replace_run_failed(situation):
         submit_remedies = _start_remedies(situation)
 
     held_plans = _held_plans(situation.poll)
@@ -85,6 +86,12 @@ def _untested_notice(poll: Poll, names: tuple[str, ...]) -> Insight:
         impact="No healthy machine goes until they pass on some Node, or are waived or accepted.",
         remedies=(_inspect_owed(names[0]), accept_untested_remedy(poll)),
     )
+
+
+def _has_replace_run_failed(situation: Situation) -> bool:
+    """Return whether a run with `--replace` has just ended before its delete. A rollout is no way to repeat that."""
+    has_left = situation.poll.parameters.replace_machine
+    return bool(not has_left and last_named_machine(situation) and last_failure(situation))
 
 
 def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
@@ -148,6 +155,8 @@ def _names_to_go_again(poll: Poll) -> str:
 
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
+    if name := situation.poll.parameters.replace_machine:
+        return (suggest_rerun(submit_command(situation), f"finish the replacement of {name}"),)
     text = "start a run"
     if unacknowledged_failures(situation):
         text = f"acknowledge the failure and {text}"

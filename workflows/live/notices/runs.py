@@ -12,6 +12,8 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.named import machine_to_delete
+from guards.core.rollout.rules.named_machine import describe_replacement
 from guards.core.rollout.rules.pause_commands import unpaused_rolling_pools
 from guards.core.wording import join_truncated
 from guards.kube.access import WORKFLOW
@@ -100,6 +102,14 @@ def _unmonitored_since(situation: Situation) -> datetime | None:
     if rollout_began_at and situation.run and situation.run.ended_at:
         return max(rollout_began_at, situation.run.ended_at)
     return rollout_began_at
+
+
+def replace_run_notices(situation: Situation) -> Iterator[Insight]:
+    """Yield a note if the active run replaces only one machine."""
+    run, poll = situation.active_run, situation.poll
+    if run and poll.parameters.replace_machine:
+        impact = "It goes only while its `submit` command keeps running." if machine_to_delete(poll) else ""
+        yield Insight(level=Level.INFO, what=f"Run {run.name} {describe_replacement(poll)}", impact=impact)
 
 
 def queue_notices(situation: Situation) -> Iterator[Insight]:

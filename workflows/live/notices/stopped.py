@@ -30,7 +30,14 @@ from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.next_run import cli_command, continue_command, submit_command, unacknowledged_failures
+from workflows.live.named_machine import last_named_machine
+from workflows.live.next_run import (
+    cli_command,
+    continue_command,
+    replace_command,
+    submit_command,
+    unacknowledged_failures,
+)
 from workflows.live.replacements import known_open_replacements, unclaimed_freed_hosts
 from workflows.live.situation import Situation
 
@@ -153,6 +160,8 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
 
     Each of them starts a run, so there are none if preflight would refuse it.
     """
+    if name := last_named_machine(situation):
+        return (new_run_remedy(replace_command(situation, name), text=f"go on with the replacement of {name} alone"),)
     if not can_submit(situation):
         return ()
 

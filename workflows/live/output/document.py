@@ -38,6 +38,8 @@ class RunStatus(Document):
     scope: str
     pools: tuple[str, ...] = ()
     """The names that the run was given with `--pool`; empty if it covers every pool of its scope."""
+    replaces: str = ""
+    """The Machine that the run was given with `--replace`; empty for any other run."""
     by_change: bool
     """True if the run was started automatically by a control-plane change, through Argo Events or
     the periodic resync.

@@ -193,6 +193,7 @@ def build_run_status(run: Run, namespace: str, lease_holder: LeaseHolder | None 
         namespace=namespace,
         scope=run.scope,
         pools=run.pool_names,
+        replaces=run.named_machine,
         by_change=bool(run.trigger_generation),  # only a triggered run records the control plane's generation
         creator=run.submitted_by,
         phase=run.phase,

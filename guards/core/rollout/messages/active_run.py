@@ -148,7 +148,7 @@ def attention_messages(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[M
     for finding in (
         *upcoming_storage_failures(poll),
         *urgent_spare_host_findings(poll),
-        *rejected_remediation_findings(poll),
+        *rejected_remediation_findings(poll, active=True),
     ):
         yield urgent_message(poll, f"{finding.rule} {finding.key}", finding)
 

@@ -1,0 +1,55 @@
+"""Advise `submit --replace` for a machine that no controller removes, and a manual delete only if that cannot work."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from guards.core.explain.other_runs import simulate_next_run, stop_run_step, would_get_permit
+from guards.core.gate import commands
+from guards.core.gate.conditions.named_machine import replace_refusals
+from guards.core.gate.machines.named import named_pool, note_named_machine
+from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.model import Machine
+from guards.core.poll import Poll
+from guards.shared.canary import pool_key
+from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy
+
+
+def removal_remedies(poll: Poll, machine: Machine, by_hand: Remedy, *, active: bool) -> Iterator[Remedy]:
+    """Yield the way to give up a machine, unless that is under way. `by_hand` deletes it without any protection.
+
+    `active` means that a run is in progress, behind which another one would queue.
+    """
+    run_poll = find_replace_run(poll, machine)
+    if run_poll is None:
+        yield by_hand
+        return
+
+    is_vouched_for = bool(run_poll.parameters.repair_machines)
+    own = poll.parameters
+    if active and own.replace_machine == machine.name and (own.repair_machines or not is_vouched_for):
+        return
+    command = commands.submit_replacement(poll, machine.name, has_copy_elsewhere=is_vouched_for)
+    text = f"if {machine.name} does not recover and its data exists elsewhere, replace it"
+    first = [stop_run_step(poll)] if active else []
+    yield new_run_remedy(command, *first, text=text, loss=Risk.DATA)
+
+
+def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
+    """Return the poll of a `--replace` run that would get its go-ahead, with `--machine` only if it needs that.
+
+    It does while a check fails, which may not pass again before the machine has a successor.
+    """
+    with_word = (machine.name,)
+    for vouched_for in (with_word,) if _has_failing_check(poll, machine) else ((), with_word):
+        run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
+        run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
+        pool = named_pool(run_poll)
+        if pool and not replace_refusals(run_poll) and would_get_permit(run_poll, pool, {machine.name}):
+            return run_poll
+    return None
+
+
+def _has_failing_check(poll: Poll, machine: Machine) -> bool:
+    checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
+    waits = (find_check_wait(poll, check, after=None, occasion="") for check in checks)
+    return any(wait and is_failing_check(wait) for wait in waits)

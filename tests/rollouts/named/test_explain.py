@@ -1,0 +1,108 @@
+"""`status` and `explain` advise `--replace`, and describe such a run without advising a rollout in its place."""
+
+import re
+
+import pytest
+
+from guards.shared.check_specs import encode_checks
+from guards.shared.naming import run_metadata
+from guards.simulator import faults
+from tests.rollouts.explaining import WithAnOperator
+from tests.rollouts.replicated.terminal import Terminal
+from tests.support.rollouts.lab import HOUR
+from tests.support.rollouts.replacing import attend, replace_machine
+
+pytestmark = pytest.mark.thorough
+
+
+def read(lab: WithAnOperator, verb: str) -> str:
+    for run in lab.runs:
+        if workflow := lab.find("Workflow", run.name):
+            workflow.labels = run_metadata("homelab", "default", "all")["labels"]
+            arguments = [{"name": "replaceMachine", "value": run.parameters.replace_machine}]
+            workflow.body["spec"] = workflow.body.get("spec", {}) | {"arguments": {"parameters": arguments}}
+    return Terminal(lab).run(f"capi-rollout {verb} --cluster homelab").text
+
+
+def advised(lab: WithAnOperator, verb: str = "explain") -> list[str]:
+    """Return the flags of each advised run, `stop` for a stop, and `delete` for a manual delete."""
+    text = re.sub(r" --(cluster homelab|cluster-namespace default|watch)", "", read(lab, verb))
+    found = re.findall(r"^ +(?:capi-rollout (submit.*|stop)$|kubectl \S+ \S+ (delete) )", text, re.MULTILINE)
+    return [own or kubectl for own, kubectl in found]
+
+
+def with_dead(*names: str, **options) -> WithAnOperator:
+    lab = WithAnOperator(**options)
+    lab.advance(HOUR)
+    for name in names:
+        faults.not_ready(lab, name)
+    lab.advance(HOUR)
+    return lab
+
+
+class Checked(WithAnOperator):
+    def installed(self) -> dict[str, str]:
+        return super().installed() | {"checks": encode_checks([*self.checks])}
+
+
+@pytest.mark.parametrize("name", ["w-2", "cp-2"])
+def test_dead_machine_that_is_up_to_date_gets_replace_and_no_manual_delete(name):
+    lab = with_dead(name, provider="kubeadm")
+    assert advised(lab) == [f"submit --replace {name}"]
+    assert (replace_machine(lab, name).exit, lab.removed) == (0, [name])
+
+
+def test_possible_last_copy_is_advised_with_the_word_that_it_needs():
+    assert advised(with_dead("w-1", "w-2")) == [f"submit --replace {name} --machine {name}" for name in ("w-1", "w-2")]
+
+
+def test_manual_delete_remains_for_what_replace_refuses():
+    lab = with_dead("w-2")
+    faults.pause(lab, "MachineDeployment", "w")
+    assert advised(lab) == ["delete"]
+
+
+def test_replace_is_not_advised_while_another_member_is_down():
+    assert not any("--replace" in each for each in advised(with_dead("cp-1", "cp-2")))
+
+
+@pytest.mark.parametrize("verb", ["status", "explain"])
+def test_active_run_is_described_as_one_for_a_single_machine(verb):
+    lab = Checked("w")
+    lab.check(lambda: False)
+    replace_machine(lab, "w-2", 200)
+    assert "run-1 replaces only w-2" in read(lab, verb)
+    assert advised(lab, verb) == []
+
+
+def test_after_an_unused_go_ahead_no_rollout_is_advised_until_the_next_commit():
+    lab = WithAnOperator("w")
+    lab.advance(HOUR)
+    attend(lab, "w-2", deletes=False)
+    lab.run(replaceMachine="w-2")
+    assert advised(lab) == ["submit --replace w-2"]
+    assert "submit --scope workers" not in advised(lab, "status")
+    lab.advance(60)
+    lab.commit("w")
+    lab.advance(60)
+    assert advised(lab) == ["submit --scope workers"]
+
+
+@pytest.mark.parametrize("is_kept", [True, False], ids=["with its Workflow", "without it"])
+@pytest.mark.parametrize("ending", ["stop before", "stop after", "timeout after"])
+def test_interrupted_replacement_is_continued_alone(ending, is_kept):
+    lab = Checked("w")
+    lab.advance(HOUR)
+    lab.check(lambda: ending != "stop before")
+    if ending == "timeout after":
+        faults.make_deletion_hang(lab, "w-2")
+        assert replace_machine(lab, "w-2").exit == 4
+    else:
+        lab.on_removal("w-2", lab.lose_pod)
+        replace_machine(lab, "w-2", 200)
+        lab.workflow_spec = {"shutdown": "Stop"}
+        lab.stop_run()
+    if not is_kept:
+        lab.drop_workflow("run-1")
+    for verb in ("explain", "status"):
+        assert {each for each in advised(lab, verb) if each.startswith("submit")} == {"submit --replace w-2"}
