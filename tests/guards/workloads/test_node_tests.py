@@ -326,13 +326,8 @@ def test_survey_blames_no_kubelet_for_a_wrong_clock():
     assert waiver_names[node_test_name("clock", NEW)] == f"{NAMESPACE}/clock"
 
 
-def test_survey_gives_up_on_the_logs_after_eight_timeouts():
-    names = [f"node-{number}" for number in range(9)]
-    nodes = [item for name in names for item in node_with_lease(name)]
-    pods = app("DaemonSet", *map(up, names), name=DAEMON_SET, namespace=NAMESPACE)
-    client = Logs([*nodes, *pods], [ConnectionFailed("no answer within 10s")])
-    survey(client)
-    assert len(client.paths) == 8
+def test_last_timeout_may_be_spent_on_the_repeat_of_a_request():
+    assert results(cluster(ConnectionFailed("no answer within 10s"), ALL_PASS))["kubelet"] == "pass"
 
 
 def test_survey_of_the_nodes_joins_that_of_the_workloads_with_the_nodes_creation_times():

@@ -58,7 +58,7 @@ def test_commit_to_the_control_plane_stays_held_by_a_stop_that_exists_or_is_advi
 
 def test_remedy_that_only_starts_an_ordinary_run_is_left_out():
     kept = (REPAIR, new_run_remedy(RUN.command, Step("edit the config file")), safe_remedy("revert"))
-    assert without_ordinary_run(Finding("stopped", "stopped", remedies=(RUN, *kept))).remedies == kept
+    assert without_ordinary_run(STOPPED, Finding("stopped", "stopped", remedies=(RUN, *kept))).remedies == kept
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ from guards.core.requests.continuation import next_run_name
 from guards.parameters import Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.core.requests import last_run, polled, recorded, seen, submission
+from tests.support.gate.polls import OLD, make_poll
 
 EVENT = submission(Origin.TRIGGER, "event")
 NONE, OLDER = RequestRecord(), replace(recorded(), handled_generation=1)
@@ -238,3 +239,12 @@ def test_a_triggered_run_takes_workers_only_with_a_reason(origin, record, expect
     poll = polled(state, tcpGeneration="2", enforce=True)
     request = record_admitted_run(poll, record, submission(origin, "new")).request
     assert (request.scope, request.changes_control_plane, request.is_continuation) == expected
+
+
+@pytest.mark.parametrize(
+    ("origin", "arguments", "left"),
+    [(Origin.PERSON, {}, ("x",)), (Origin.BACKSTOP, {}, ()), (Origin.PERSON, {"repair": "true"}, ())],
+)
+def test_only_a_persons_ordinary_run_leaves_the_pools_that_it_does_not_name(origin, arguments, left):
+    record = record_admitted_run(make_poll(w=OLD, x=OLD, pools="w", **arguments), NONE, submission(origin))
+    assert (record.request.pool_names, record.left_pool_names) == (("w",), left)

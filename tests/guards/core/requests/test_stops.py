@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.observations import WorkflowState
+from guards.core.observations import Stop, WorkflowState
 from guards.core.request_record import (
     Ending,
     Origin,
@@ -15,6 +15,7 @@ from guards.core.request_record import (
     with_request,
     with_stop,
     without_stop,
+    without_stop_of,
 )
 from guards.core.requests.stops import (
     describe_stop,
@@ -26,9 +27,10 @@ from guards.core.requests.stops import (
     with_stops,
 )
 from guards.kube.capi.fingerprints import kubeadm_config_hash
+from guards.parameters import Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after, pool
 from tests.support.core.requests import polled, recorded, seen
-from tests.support.gate.polls import make_poll, with_machine
+from tests.support.gate.polls import OLD, make_poll, with_machine
 
 
 def stopped_names(record, state=None):
@@ -72,6 +74,7 @@ def test_a_run_that_has_recorded_no_request_ends_no_stop():
         (after_a_stop(), {}, False),
         (after_a_stop(is_repair=True), {"repair": "true"}, False),
         (after_a_stop(is_repair=True), {"repairMachines": "w-1"}, True),
+        (after_a_stop(is_repair=True), {"replaceMachine": "w-1"}, False),
         (after_a_stop(Origin.TRIGGER), {}, True),
         (after_a_stop(Origin.BACKSTOP), {}, True),
     ],
@@ -194,3 +197,37 @@ def test_a_stop_from_before_the_recorded_one_counts_only_for_the_active_run(run,
 
 def test_rollout_after_is_a_part_of_the_machines_spec():
     assert machine_spec_of(pool(CP, rollout_after=NOON)) != machine_spec_of(pool(CP))
+
+
+THREE_POOLS = make_poll(cp=OLD, w=OLD, x=OLD, workflowUid="earlier")
+
+
+def held_names(record):
+    return [each.name for each in stopped_pools(record, THREE_POOLS.snapshot)]
+
+
+@pytest.mark.parametrize(
+    ("names", "held", "left"),
+    [(("w",), ["cp", "x"], ("x",)), (("control-plane", "x"), ["w"], ("w",)), ((), [], ())],
+)
+def test_a_run_of_named_pools_releases_only_those(names, held, left):
+    record = record_passed_preflight(THREE_POOLS, replace(after_a_stop(pool_names=names), left_pool_names=("w", "x")))
+    assert (held_names(record), record.left_pool_names) == (held, left)
+
+
+def test_a_pool_is_released_once_and_for_as_long_as_the_stop_of_the_workers_lasts():
+    _, workers, _ = THREE_POOLS.snapshot.pools
+    record = without_stop_of(after_a_stop(), workers)
+    assert without_stop_of(record, workers) == record
+    assert held_names(without_stop(record, CP)) == ["x"]
+    assert without_stop(record, Scope.ALL).stop == Stop()
+
+
+def test_a_run_of_the_workers_ends_the_stop_also_for_pools_that_are_added_later():
+    assert record_passed_preflight(THREE_POOLS, after_a_stop(scope=WORKERS)).stop == Stop((CP,))
+
+
+@pytest.mark.parametrize(("origin", "names"), [(Origin.TRIGGER, ("x",)), (Origin.PERSON, ())])
+def test_pools_that_a_person_has_left_out_bind_no_run_of_a_person(origin, names):
+    record = replace(after_a_stop(origin), left_pool_names=("x",))
+    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).left_pool_names == names

@@ -8,6 +8,7 @@ from guards.core.request_record import RequestRecord
 from guards.kube.argo.stops import (
     RESUBMITTED_LABEL,
     is_retried,
+    is_unattended,
     not_rolling_reason,
     read_end_of_wait,
     read_sequence_start,
@@ -16,7 +17,7 @@ from guards.kube.argo.stops import (
     takes_no_machine,
     was_removed_from_queue,
 )
-from guards.shared.naming import SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
+from guards.shared.naming import ATTENDED_UNTIL, SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
 from tests.support.applications import stamp
 from tests.support.core.builders import NOON, after, parameters
 from tests.support.core.requests import recorded, submission
@@ -156,3 +157,18 @@ def test_pod_of_such_a_run_is_told_why():
     arguments = parameters(workflowUid="earlier"), "preflight"
     assert not_rolling_reason(running, RequestRecord(), *arguments) is None
     assert "stops after" in not_rolling_reason(running, RequestRecord(stopped_at=NOON), *arguments)
+
+
+@pytest.mark.parametrize(
+    ("name", "until", "expected"),
+    [
+        ("w-1", stamp(after(1)), False),
+        ("w-1", stamp(NOON), True),
+        ("w-1", None, True),
+        ("w-1", "soon", True),
+        ("", None, False),
+    ],
+)
+def test_replacement_of_a_named_machine_is_unattended_without_a_current_promise(name, until, expected):
+    active = run(metadata={"annotations": {ATTENDED_UNTIL: until} if until else {}})
+    assert is_unattended(active, parameters(replaceMachine=name), NOON) is expected

@@ -1,6 +1,7 @@
 """When the cluster's baseline begins and ends, and what a survey changes in it."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -37,7 +38,7 @@ from tests.support.gate.faults import (
     replaced_by,
     surveyed,
 )
-from tests.support.gate.polls import NEW, cases, permit, record, with_machine, with_snapshot
+from tests.support.gate.polls import NEW, OLD, cases, permit, record, with_machine, with_snapshot
 
 NOT_BEGUN = baseline(has_begun=False)
 DNS = failed_test("dns")
@@ -271,6 +272,7 @@ UNTESTED = baseline(has_begun=False, untested_names=(DNS,))
         "a node test holds the first machine": (UNTESTED, {}, True),
         "none does": (NOT_BEGUN, {}, False),
         "there is no survey": (None, {}, False),
+        "it holds a named machine": (UNTESTED, {"w": NEW, "replaceMachine": "w-1"}, True),
         "the commit is reverted": (UNTESTED, {"w": NEW}, False),
         "workloads are no longer compared": (replace(UNTESTED, has_begun=True), {"preconditions": ""}, False),
     }),
@@ -281,3 +283,46 @@ def test_survey_before_the_first_permit_is_kept_only_for_gate_skip(stored, facts
 
 def test_that_survey_is_dropped_if_a_machine_leaves_without_a_permit():
     assert to_store(with_machine(during(UNTESTED), "w-1", deleting_since=after(-5))) is None
+
+
+def test_acceptance_begins_the_rollout_and_leaves_nothing_owed_or_untested():
+    accepted = with_accepted(during().snapshot, owing(has_begun=False, untested_names=(DNS,)))
+    assert (accepted.has_begun, accepted.owed_names, accepted.untested_names) == (True, (), ())
+    assert set(accepted.accepted_names) == {WEB, DNS}
+
+
+@pytest.mark.parametrize("machines", [OLD, NEW], ids=["every pool is outdated", "none is"])
+def test_acceptance_lasts_while_nothing_changes(machines):
+    accepted = with_accepted(during(cp=machines, w=machines).snapshot, owing())
+    assert rollout_baseline(during(accepted, cp=machines, w=machines)).accepted_names == (WEB,)
+
+
+def test_acceptance_for_an_earlier_spec_does_not_cancel_a_later_one():
+    earlier = owing(accepted_names=(DB,), accepted_generations={"control-plane": 0})
+    assert rollout_baseline(during(with_accepted(during().snapshot, earlier))).accepted_names == (WEB,)
+
+
+def test_rollout_that_goes_pool_by_pool_keeps_its_baseline_until_the_last_pool():
+    assert to_store(during(BEGUN, surveyed(), w=NEW, x=OLD, pools="w")) is not None
+    assert to_store(during(BEGUN, surveyed(), w=NEW, x=NEW, pools="w")) is None
+
+
+def test_run_of_one_scope_ends_its_baseline_although_the_other_is_outdated():
+    assert to_store(during(BEGUN, surveyed(), scope="control-plane")) is None
+
+
+@pytest.mark.parametrize(
+    ("name", "workers", "read_before_the_run", "is_kept"),
+    **cases({
+        "the named machine is still there": ("w-1", NEW, 0, True),
+        "it is gone": ("w-0", NEW, 1, False),
+        "an earlier rollout has machines left": ("w-0", OLD, 1, True),
+        "the baseline is the run's own": ("w-0", OLD, 0, False),
+    }),
+)  # fmt: skip
+def test_replacement_of_one_machine_ends_only_its_own_baseline(name, workers, read_before_the_run, is_kept):
+    stored = replace(BEGUN, read_at=after(-3500 - read_before_the_run))
+    poll = with_snapshot(
+        during(stored, surveyed(), w=workers, replaceMachine=name), server_clock_offset=timedelta(seconds=100.5)
+    )
+    assert (to_store(poll) is not None) is is_kept

@@ -7,6 +7,7 @@ import pytest
 from guards.core.gate import commands
 from guards.core.gate.conditions.faults import (
     awaits_first_survey,
+    awaits_verdict,
     blamed_names,
     follows_commit,
     further_owed_names,
@@ -259,3 +260,18 @@ def test_other_waits_do_not_ask_for_a_run():
     routine = replace(HOLD, remedies=())
     assert with_missing_run(during(owing(released=WORKERS), **AUTOMATIC), routine) == routine
     assert with_missing_run(during(owing(), **AUTOMATIC), HOLD) == HOLD
+
+
+@pytest.mark.parametrize(
+    ("stored", "facts", "awaits"),
+    **cases({
+        "another machine of the rollout is outdated": (baseline(new="w-1 w-2"), {}, True),
+        "the successor has had its time": (baseline(new="w-1 w-2"), {"stuckAfter": "15m"}, False),
+        "the others are old": (baseline(new="w-1"), {}, False),
+        "the other is released already": (baseline(new="w-1", released="w-2"), {}, False),
+        "it is up to date": (baseline(new="w-1 w-2"), {"w": "old new old"}, False),
+        "it is leaving": (baseline(new="w-1 w-2"), {"w": "old old+deleting old"}, False),
+    }),
+)  # fmt: skip
+def test_starting_successor_stays_until_it_shows_whether_the_other_machines_are_released(stored, facts, awaits):
+    assert awaits_verdict(during(stored, **W_1 | facts), replaced_by("w-1")) is awaits

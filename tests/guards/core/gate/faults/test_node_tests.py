@@ -3,7 +3,7 @@
 import pytest
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.node_tests import failing_node_remedies, takes_only_failing_nodes, untested_waits
+from guards.core.gate.conditions.node_tests import failing_node_remedies, last_untested_names, takes_only_failing_nodes, untested_waits
 from guards.core.gate.replacements.baselines import waiver_remedies
 from guards.core.gate.replacements.node_tests import with_required_tests, witness_node_names
 from guards.core.workloads import WorkloadBaseline
@@ -95,3 +95,14 @@ def test_hold_says_how_to_make_a_failing_node_go_first_until_one_is_marked():
     assert [each.command for each in failing_node_remedies(poll)] == [commands.mark_for_deletion(poll, "w-1")]
     assert failing_node_remedies(with_machine(poll, "w-2", has_delete_annotation=True)) == ()
     assert failing_node_remedies(during(owing(DNS_1), w=NEW)) == ()
+
+
+UNTESTED = baseline(untested_names=(failed_test("dns"),))
+
+
+@pytest.mark.parametrize(
+    ("stored", "facts", "would_hold"),
+    [(UNTESTED, {}, True), (UNTESTED, {"w": NEW}, False), (UNTESTED, NO_NODE_TEST, False), (None, {}, False)],
+)
+def test_tests_that_worked_nowhere_would_hold_a_machine_of_the_next_run(stored, facts, would_hold):
+    assert last_untested_names(during(stored, **facts)) == (UNTESTED.untested_names if would_hold else ())
