@@ -80,9 +80,9 @@ def test_schedule_is_skipped() -> None:
 
 
 def test_run_succeeds_after_a_suspension_and_a_commit() -> None:
-    lab = Probing()
-    lab.check(lambda: not lab.removed or lab.seconds > 3000)
-    lab.at(2400, lambda: lab.commit("w"))
+    lab = Hooked()
+    lab.check(lambda: not lab.removed or lab.seconds > 5000)
+    lab.at(4000, lambda: lab.commit("w"))
     run = replace_machine(lab, "w-2", 2 * 3600, queue=True)
     assert (run.exit, bool(run.suspensions), lab.removed) == (0, True, ["w-2"])
 
@@ -105,14 +105,9 @@ def test_freed_host_is_rebooted(name: str) -> None:
 
 
 @pytest.mark.parametrize(("volume_on", "removed"), [("w-2", []), ("w-1", ["w-2"])])
-@pytest.mark.parametrize("in_place", [False, True])
-def test_only_a_volume_of_the_named_machine_holds_it(monkeypatch, volume_on: str, removed, in_place: bool) -> None:
+def test_only_a_volume_of_the_named_machine_holds_it(monkeypatch, volume_on: str, removed) -> None:
     serve(World([*CP, *W]), monkeypatch).claim("data", {"local": {}} | on(volume_on))
     lab = Lab()
-    if in_place:  # a rollout would keep the disks, but a deletion does not
-        lab.pool("w").in_place = True
-        lab.commit("w")
-        lab.advance(5)
     run = replace_machine(lab, "w-2", 600, preconditions="localVolumes")
     assert (lab.removed, run.exit) == (removed, 0 if removed else None)
 

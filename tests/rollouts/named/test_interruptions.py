@@ -115,3 +115,23 @@ def test_second_check_alone_withholds_the_go_ahead(monkeypatch, name: str, other
     lab.advance(15)
     run = replace_machine(lab, name, HOUR)
     assert (run.exit, lab.grants, f"{invariant}:" in run.sentence) == (1, [], True)
+
+
+def test_healthy_machine_waits_for_a_pool_that_rolls_without_permits() -> None:
+    lab = Lab("cp")
+    lab.stall("cp")
+    permit_edits.override(lab, "TalosControlPlane/cp")
+    replace_machine(lab, "w-2", 200, scope="workers")
+    assert lab.grants == []
+
+
+def test_namesake_of_the_named_machine_gets_no_go_ahead() -> None:
+    lab = Lab()
+    lab.check(lambda: lab.seconds > 200)
+
+    def recreate() -> None:
+        lab.machine("w-2").uid = "uid-of-a-namesake"
+        lab.touch(lab.machine("w-2"))
+
+    lab.at(100, recreate)
+    assert (replace_machine(lab, "w-2", HOUR).exit, lab.grants) == (3, [])

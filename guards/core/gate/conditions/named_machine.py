@@ -16,12 +16,14 @@ from guards.core.gate.machines.named import (
     named_machine,
     named_pool,
     old_set_of,
+    own_go_aheads,
     started_replacement,
     with_successor_version,
 )
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal
+from guards.core.gate.replacements.hooks import find_machine
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
@@ -72,9 +74,15 @@ def _contradictions(poll: Poll) -> Iterator[Finding]:
 def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
     """Refuse a name that is neither a Machine nor an open replacement, unless this run has seen that Machine."""
     pin = poll.run_state.named_machine
-    if named_machine(poll) or started_replacement(poll) or (pin and pin.pool_key):
-        return
     name = poll.parameters.replace_machine
+    if named_machine(poll) or started_replacement(poll):
+        return
+    if pin and pin.pool_key:
+        if find_machine(poll, name) and not own_go_aheads(poll):
+            yield _refusal(
+                f"{name} has a new UID, so it may be another machine", commands.inspect_machines_remedy(poll)
+            )
+        return
     hint = did_you_mean(name, [machine.name for machine in poll.snapshot.machines])
     text = f"no gated pool of Cluster {poll.snapshot.cluster.name} has a Machine {name}{hint}"
     yield _refusal(text, commands.inspect_machines_remedy(poll))

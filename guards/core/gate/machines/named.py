@@ -86,10 +86,13 @@ def _run_name(poll: Poll) -> str:
     return poll.parameters.workflow_name or "preview"  # a command has no Workflow, and writes nothing
 
 
+def own_go_aheads(poll: Poll) -> list[Permit]:
+    return [permit for permit in gate_of(poll.snapshot).permits if permit.go_ahead_of == _run_name(poll)]
+
+
 def has_unused_go_ahead(poll: Poll) -> bool:
     """Return whether a go-ahead of this run has lasted until its expiry. One that a hold has ended does not count."""
-    own = [permit for permit in gate_of(poll.snapshot).permits if permit.go_ahead_of == _run_name(poll)]
-    return any(permit.has_expired(permit.revoked_at or poll.snapshot.server_time) for permit in own)
+    return any(permit.has_expired(permit.revoked_at or poll.snapshot.server_time) for permit in own_go_aheads(poll))
 
 
 def is_given_up(poll: Poll, removal: Removal) -> bool:
