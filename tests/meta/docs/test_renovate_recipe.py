@@ -48,6 +48,18 @@ def test_recipe_finds_the_digest_of_the_image() -> None:
 
 
 @pytest.mark.parametrize(
+    "text",
+    [
+        f'image: {{"name": "{IMAGE}", "tag": "0.2.0"}}\n',
+        f'image: {{name: {IMAGE}, tag: "0.2.0"}}\n',
+        f"image:\n  name: {IMAGE}\n  tag: 0.2.0\n  # digest: {DIGEST}\n",
+    ],
+)
+def test_recipe_finds_the_image_in_other_styles(text: str) -> None:
+    assert extract(text) == [(IMAGE, "0.2.0")]
+
+
+@pytest.mark.parametrize(
     "line",
     [
         "talosVersion: v1.13  # Talos",
