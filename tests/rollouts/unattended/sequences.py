@@ -152,7 +152,13 @@ class Sequence:
 
     @event
     def killed_pod(self):
-        self.interrupt(lambda _: self.site.kill_pod())
+        def kill(run):
+            if any(node["templateName"] == "report" for node in run.nodes.values()):
+                run.lose_pod(has_report=False)  # Argo does not retry that step
+            else:
+                self.site.kill_pod()
+
+        self.interrupt(kill)
 
     @event
     def management_outage(self):

@@ -84,6 +84,16 @@ def test_the_backstop_continues_only_the_named_pool(install, starts, ending):
     assert [(run.parameters.pools, run.exit) for run in site.automatic_runs] == [(("x",), 0)]
 
 
+def test_the_backstop_does_not_take_an_interrupted_run_for_a_new_change(install):
+    site = committed(install, "all")
+    site.stop()
+    site.live(2 * PASS)  # the commit has now rested long enough to count as a new change
+    site.submit(pools="x")
+    site.until_removed().lose_pod()
+    site.live(4 * PASS)
+    assert [(run.parameters.pools, run.exit) for run in site.automatic_runs] == [(("x",), 0)]
+
+
 @pytest.mark.parametrize("starts", [None, "all"])
 @pytest.mark.parametrize("edit", ["commit", "scaling"])
 def test_a_triggered_run_leaves_what_the_person_left(install, starts, edit):
