@@ -66,21 +66,22 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     return Poll(poll.snapshot, run_state, next_parameters)
 
 
-def would_get_permit(poll: Poll, pool: Pool, machine_names: set[str]) -> bool:
+def would_get_permit(poll: Poll, pool: Pool, machine_names: set[str], *, ignored_rule: str = "") -> bool:
     """Return whether one of the named machines would get a permit once the temporary holds have ended."""
     for pool_plan in plan(poll):
         if pool_plan.pool.uid != pool.uid:
             continue
         for removal in pool_plan.removals:
             is_wanted = any(machine.name in machine_names for machine in removal.machines)
-            if is_wanted and not _has_lasting_hold(poll, pool, removal):
+            if is_wanted and not _has_lasting_hold(poll, pool, removal, ignored_rule):
                 return True
     return False
 
 
-def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal) -> bool:
+def _has_lasting_hold(poll: Poll, pool: Pool, removal: Removal, ignored_rule: str) -> bool:
     """Return whether the removal is held by a rule that waiting will not satisfy."""
     rules = {hold.rule for hold in all_holds(poll, pool, removal) if not look_up_rule(hold.rule).is_transient}
+    rules.discard(ignored_rule)
     if rules == {"replacement"}:  # an open replacement is expected to close once its successor is available
         return not _are_successors_available(poll)
     return bool(rules)

@@ -6,10 +6,12 @@ from dataclasses import replace
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step, would_get_permit
 from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import replace_refusals
+from guards.core.gate.machines.etcd_evidence import runs_talos
 from guards.core.gate.machines.named import named_pool, note_named_machine
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.model import Machine
-from guards.core.poll import Poll
+from guards.core.poll import Poll, is_available
+from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy
 
@@ -26,12 +28,15 @@ def removal_remedies(poll: Poll, machine: Machine, by_hand: Remedy, *, active: b
 
     is_vouched_for = bool(run_poll.parameters.repair_machines)
     own = poll.parameters
-    if active and own.replace_machine == machine.name and (own.repair_machines or not is_vouched_for):
-        return
-    command = commands.submit_replacement(poll, machine.name, has_copy_elsewhere=is_vouched_for)
-    text = f"if {machine.name} does not recover and its data exists elsewhere, replace it"
-    first = [stop_run_step(poll)] if active else []
-    yield new_run_remedy(command, *first, text=text, loss=Risk.DATA)
+    is_under_way = active and own.replace_machine == machine.name and (own.repair_machines or not is_vouched_for)
+    if not is_under_way:
+        command = commands.submit_replacement(poll, machine.name, has_copy_elsewhere=is_vouched_for)
+        text = f"if {machine.name} does not recover and its data exists elsewhere, replace it"
+        first = [stop_run_step(poll)] if active else []
+        yield new_run_remedy(command, *first, text=text, loss=Risk.DATA)
+    if _must_ask_etcd(run_poll, machine) and by_hand.first:
+        check, *later = by_hand.first
+        yield replace(by_hand, first=(replace(check, text=f"only if --replace refuses, and {check.text}"), *later))
 
 
 def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
@@ -44,9 +49,20 @@ def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
         run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
         run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
         pool = named_pool(run_poll)
-        if pool and not replace_refusals(run_poll) and would_get_permit(run_poll, pool, {machine.name}):
+        ignored_rule = "quorum" if _must_ask_etcd(run_poll, machine) else ""
+        is_possible = pool and would_get_permit(run_poll, pool, {machine.name}, ignored_rule=ignored_rule)
+        if is_possible and not replace_refusals(run_poll):
             return run_poll
     return None
+
+
+def _must_ask_etcd(run_poll: Poll, machine: Machine) -> bool:
+    """Return whether the quorum depends only on the answers of Talos machines, for which no other run asks."""
+    pool = named_pool(run_poll)
+    if pool is None or pool.scope is not Scope.CONTROL_PLANE or not runs_talos(pool) or run_poll.snapshot.etcd_answers:
+        return False
+    peers = [peer for peer in run_poll.snapshot.machines_in_pool(pool) if peer.uid != machine.uid]
+    return len(peers) >= pool.replicas - 1 and all(map(is_available, peers))
 
 
 def _has_failing_check(poll: Poll, machine: Machine) -> bool:

@@ -52,6 +52,10 @@ def test_dead_machine_that_is_up_to_date_gets_replace_and_no_manual_delete(name)
     assert (replace_machine(lab, name).exit, lab.removed) == (0, [name])
 
 
+def test_talos_member_gets_replace_before_the_manual_delete_because_only_that_run_can_ask_etcd():
+    assert advised(with_dead("cp-2")) == ["submit --replace cp-2", "delete"]
+
+
 def test_possible_last_copy_is_advised_with_the_word_that_it_needs():
     assert advised(with_dead("w-1", "w-2")) == [f"submit --replace {name} --machine {name}" for name in ("w-1", "w-2")]
 

@@ -1,6 +1,7 @@
 """An operator who types the printed commands into the real CLI of an installation."""
 
 import json
+import re
 import shlex
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -20,6 +21,9 @@ def type_in(site, command: str) -> str:
     """Run the command without waiting for a run, and return its output on one line."""
     if " submit " in command:
         site.pause_after_a_stop()
+    if found := re.search(r" --replace (\S+)(?: --machine (\S+))?", command):  # the simulated person attends the run
+        site.submit(replaceMachine=found[1], repairMachines=found[2] or "")
+        return ""
     terminal = Terminal(site)
     terminal.client, site.client = site, "person"
     site.connection = SimpleNamespace(endpoint=SimpleNamespace(cert_file=None))  # `plan` reads the certificate

@@ -13,7 +13,7 @@ from tests.support.simulator.extra_faults import recover
 
 pytestmark = pytest.mark.thorough
 TIMEOUT = 120
-DELETE = "kubectl -n default delete machines.cluster.x-k8s.io w-4"
+REPLACE = "--replace w-4"
 
 
 def checked(install, startup_seconds=0, **options):
@@ -77,14 +77,14 @@ def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending
     assert "[held-worker]" in cli(site, "explain")
     if ending != "outage of Argo":
         assert any(
-            "[held-worker]" in page and "bring w-4 back" in page.lower() and DELETE in page for page in pages(site)
+            "[held-worker]" in page and "bring w-4 back" in page.lower() and REPLACE in page for page in pages(site)
         )
 
 
 def test_failed_run_names_the_hold_without_a_backstop(install):
     site = with_dead_successor(install, starts=None)
     site.live(HOUR)
-    assert any("[held-worker]" in page and DELETE in page for page in pages(site))
+    assert any("[held-worker]" in page and REPLACE in page for page in pages(site))
 
 
 def test_worker_is_kept_after_the_replacement_has_closed(install):
@@ -96,16 +96,16 @@ def test_worker_is_kept_after_the_replacement_has_closed(install):
     assert any("[held-worker]" in page for page in pages(site))
 
 
-def test_second_worker_that_dies_beside_a_held_one_is_kept_until_a_person_deletes_it(install):
+def test_second_worker_that_dies_beside_a_held_one_is_kept_until_a_person_replaces_it(install):
     site = with_dead_successor(install, maxConcurrentUnavailable="2")
     site.live(HOUR)
     faults.cut_power(site, "w-5")
     site.live(HOUR)
     assert is_kept(site, "w-5")
-    assert site.advised(DELETE.replace("w-4", "w-5"))
+    assert site.advised(REPLACE.replace("w-4", "w-5"))
 
     recover(site, "w-4")
-    follow(site, remedy_with(site, DELETE.replace("w-4", "w-5")))
+    follow(site, remedy_with(site, REPLACE.replace("w-4", "w-5")))
     site.live(HOUR)
     finish(site)
 
@@ -115,17 +115,17 @@ def test_rollout_finishes_once_the_worker_is_back(install):
     site.live(HOUR)
     recover(site, "w-4")
     site.live(PASS)
-    assert DELETE not in [remedy["command"] for remedy in remedies(site)]
+    assert not any(REPLACE in remedy["command"] for remedy in remedies(site))
     finish(site)
     assert site.removed == ["w-1", "w-2", "w-3"]
     assert "lastCopies" not in permit_edits.status(site)
 
 
-def test_rollout_finishes_once_a_person_has_deleted_the_worker(install):
+def test_rollout_finishes_once_a_person_has_replaced_the_worker(install):
     site = with_dead_successor(install)
     site.live(HOUR)
     assert remedies(site)[0]["text"] == "bring w-4 back"
-    follow(site, remedy_with(site, DELETE))
+    follow(site, remedy_with(site, REPLACE))
     site.live(HOUR)
     assert not is_kept(site, "w-4")
     finish(site)
