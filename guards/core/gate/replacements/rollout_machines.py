@@ -207,10 +207,10 @@ def _versions_to_upgrade(poll: Poll) -> list[str]:
 
 
 def _version_to_restore(poll: Poll) -> str:
-    """Return the version before an upgrade that no control-plane machine has had yet. Otherwise return ""."""
+    """Return the version before the pending upgrade, or "" once a control-plane machine has had it."""
     versions = _versions_to_upgrade(poll)
     has_begun = len(versions) < len(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
-    return "" if has_begun else max(versions, key=parse_version_numbers, default="")
+    return "" if has_begun else max(versions, key=parse_version_numbers)
 
 
 def revert_commit_remedy(poll: Poll) -> Remedy:

@@ -23,6 +23,7 @@ from guards.core.gate.machines.removals import Loss
 from guards.core.verdict import Wait
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, inspection_remedy, safe_remedy
+from guards.shared.naming import STABLE_CONTROL_PLANE
 from tests.support.core.builders import after
 from tests.support.gate.faults import (
     BEGUN,
@@ -275,3 +276,9 @@ def test_other_waits_do_not_ask_for_a_run():
 )  # fmt: skip
 def test_starting_successor_stays_until_it_shows_whether_the_other_machines_are_released(stored, facts, awaits):
     assert awaits_verdict(during(stored, **W_1 | facts), replaced_by("w-1")) is awaits
+
+
+def test_preview_skips_only_the_pools_that_are_behind_an_upgrade():
+    x_pool = {"skipped_preflight_checks": (STABLE_CONTROL_PLANE,), "version": "v1.34.0"}
+    poll = during(baseline(new="w-1 x-1"), cp="old+v1.34 old old", x=OLD, x_pool=x_pool)
+    assert [machine.name for machine in machines_to_go_again(poll)] == ["x-1"]

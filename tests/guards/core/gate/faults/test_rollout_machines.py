@@ -10,17 +10,20 @@ from guards.core.gate.replacements.rollout_machines import (
     has_fault,
     has_further_commit,
     has_its_first_spec,
+    is_behind_an_upgrade,
     is_from_this_rollout,
     is_released,
     revert_commit_remedy,
     with_rollout_machines,
 )
 from guards.core.replacements import Cause
+from guards.shared.naming import STABLE_CONTROL_PLANE
 from tests.guards.core.gate.faults.test_faults import FAILED_EARLIER, W_1, failing
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import opened
 from tests.support.gate.faults import BEGUN, DB, WEB, baseline, compared, during, owing, replaced_by, surveyed
-from tests.support.gate.polls import NEW, OLD, cases, machine_of, permit, pool_of, with_machine, with_snapshot
+from tests.support.gate.polls import NEW, OLD, VERSION, cases, machine_of, permit, pool_of, with_machine, with_snapshot
+from tests.support.messages import says
 
 
 def committed(poll, *names):
@@ -210,4 +213,27 @@ def test_machine_that_is_recreated_from_the_rollouts_template_is_released():
 @pytest.mark.parametrize(("last", "is_advised"), [("old+v1.34", True), ("new", False)])
 def test_revert_of_the_version_is_advised_only_until_a_control_plane_machine_has_it(last, is_advised):
     poll = during(owing(released="w-1"), cp=f"old+v1.34 old+v1.34 {last}")
-    assert ("version to v1.34" in revert_commit_remedy(poll).text) is is_advised
+    assert ("version to" in revert_commit_remedy(poll).text) is is_advised
+
+
+def test_that_revert_names_the_newest_version_that_runs_and_the_pool_that_waits():
+    poll = during(owing(released="w-1"), cp="old+v1.9 old+v1.34 old+v1.9")
+    assert says(revert_commit_remedy(poll).text, "v1.34.0", str(pool_of(poll, "w")))
+
+
+SKIPS_CHECK = {"skipped_preflight_checks": (STABLE_CONTROL_PLANE,)}
+
+
+@pytest.mark.parametrize(
+    ("version", "workers", "is_behind"),
+    **cases({
+        "Cluster API waits for the control plane": ("v1.35.0", {}, True),
+        "it does not": ("v1.35.0", SKIPS_CHECK, False),
+        "the kubelet would be too new": ("v1.34.0", SKIPS_CHECK, True),
+        "the control plane has its version": (VERSION, {"version": "v1.36.0"}, False),
+        "its version is unknown": ("", {}, False),
+    }),
+)  # fmt: skip
+def test_workers_are_behind_an_upgrade_if_they_get_no_successor_before_it(version, workers, is_behind):
+    poll = with_machine(during(cp=OLD, w_pool=workers), "cp-1", version=version)
+    assert is_behind_an_upgrade(poll, pool_of(poll, "w")) is is_behind
