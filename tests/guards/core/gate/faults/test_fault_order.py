@@ -9,6 +9,9 @@ from guards.core.gate.conditions.fault_order import (
     goes_before_held_control_plane,
     may_change_order,
 )
+from guards.core.gate.holds.order import rollout_order_holds
+from guards.core.gate.holds.request import PermitRequest
+from guards.core.gate.machines.removals import Loss
 from tests.guards.core.gate.faults.test_faults import AUTOMATIC, failing
 from tests.support.gate.faults import baseline, compared, during, owing, replaced_by, taking
 from tests.support.gate.polls import NEW, OLD, cases, pool_of
@@ -66,3 +69,18 @@ def test_first_comparison_may_put_another_worker_pool_first(released, pool, fact
 )  # fmt: skip
 def test_worker_goes_again_before_a_control_plane_that_the_same_fault_holds(stored, name, facts, goes):
     assert goes_before_held_control_plane(*taking(during(stored, **{"cp": OLD} | facts), name)) is goes
+
+
+@pytest.mark.parametrize(
+    ("name", "loss", "facts", "is_held"),
+    **cases({
+        "a healthy worker of another pool": ("x-1", Loss.HEALTHY, {}, True),
+        "one that is down": ("x-1", Loss.BROKEN, {"x": "old+broken old old"}, False),
+        "the broken one": ("w-1", Loss.HEALTHY, {}, False),
+        "a control-plane machine": ("cp-1", Loss.HEALTHY, {"cp": OLD}, False),
+    }),
+)  # fmt: skip
+def test_pool_with_the_broken_worker_goes_first(name, loss, facts, is_held):
+    poll = during(baseline(released="w-1 x-1"), **{"x": OLD} | failing("w-1") | facts)
+    holds = rollout_order_holds(PermitRequest(*taking(poll, name, loss)))
+    assert [(hold.rule, "w-1" in hold.text) for hold in holds] == [("order", True)] * is_held

@@ -3,7 +3,12 @@
 import pytest
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.node_tests import failing_node_remedies, last_untested_names, takes_only_failing_nodes, untested_waits
+from guards.core.gate.conditions.node_tests import (
+    failing_node_remedies,
+    last_untested_names,
+    takes_only_failing_nodes,
+    untested_waits,
+)
 from guards.core.gate.replacements.baselines import waiver_remedies
 from guards.core.gate.replacements.node_tests import with_required_tests, witness_node_names
 from guards.core.workloads import WorkloadBaseline
@@ -11,7 +16,8 @@ from guards.shared.messages.remedies import Risk
 from guards.shared.node_test import NodeTest
 from tests.support.core.builders import NOON
 from tests.support.gate.faults import BEGUN, WEB, baseline, broken, during, failed_test, owing, surveyed, taking
-from tests.support.gate.polls import NEW, OLD, cases, machine_of, with_machine
+from tests.support.gate.polls import NEW, OLD, cases, machine_of, permit, with_machine
+from tests.support.gate.second_check import violated_invariants
 
 NO_NODE_TEST = {"preconditions": "workloads"}
 DNS_1, API_1, DNS_2 = failed_test("dns", "w-1"), failed_test("api", "w-1"), failed_test("dns", "w-2")
@@ -106,3 +112,8 @@ UNTESTED = baseline(untested_names=(failed_test("dns"),))
 )
 def test_tests_that_worked_nowhere_would_hold_a_machine_of_the_next_run(stored, facts, would_hold):
     assert last_untested_names(during(stored, **facts)) == (UNTESTED.untested_names if would_hold else ())
+
+
+@pytest.mark.parametrize(("failing", "expected"), [("cp-1", set()), ("cp-2", {"replacement"})])
+def test_second_check_lets_only_the_failing_node_itself_go(failing, expected):
+    assert violated_invariants(during(owing(failed_test("dns", failing)), cp=OLD), permit("cp-1")) == expected
