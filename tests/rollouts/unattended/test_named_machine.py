@@ -5,6 +5,7 @@ import pytest
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.recipes import settle, start
 from tests.support.rollouts.lab import HOUR
+from tests.support.simulator import strict
 
 pytestmark = pytest.mark.thorough
 
@@ -55,3 +56,17 @@ def test_stop_revokes_the_go_ahead(install, flags):
     site.live(45)
     site.person.deletes = True
     assert (settle(site).exit != 0, site.removed) == (True, [])
+
+
+def test_scale_down_that_a_run_of_another_pool_has_left_stays_held(install):
+    site = install("all", workers={"w": 2, "x": 2})
+    strict.enable(site, "*")
+    site.push("w")
+    site.push_replicas("x", 1)
+    site.submit(pools="w")
+    assert settle(site).exit == 0
+    site.submit(replaceMachine="w-3")
+    assert settle(site).exit == 0
+    site.push("cp")
+    site.live(HOUR)
+    assert [name for name in site.removed if name.startswith("x")] == []
