@@ -25,10 +25,16 @@ class Cause(StrEnum):
     """How a machine replacement began: with a permit, without one, or unobserved by any run."""
 
     PERMIT = "permit"
+    GO_AHEAD = "go-ahead"
+    """A person has deleted the machine with `submit --replace`, so a worker's successor has the same spec."""
     UNPERMITTED = "unpermitted"
     """The machine left without a permit: by an override, a MachineHealthCheck, a manual delete or a scale-down."""
     INFERRED = "inferred"
     """The machine's removal was inferred afterwards, because no run observed it."""
+
+    @property
+    def is_permitted(self) -> bool:
+        return self in (Cause.PERMIT, Cause.GO_AHEAD)
 
 
 @dataclass(frozen=True, slots=True)

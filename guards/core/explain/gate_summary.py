@@ -147,7 +147,9 @@ def _uncompared_workload_findings(poll: Poll) -> Iterator[Finding]:
         if baseline is None:
             yield Finding("baseline", f"{record.name} has no baseline, so its workloads are not compared")
         elif not baseline.was_read:
-            yield Finding("baseline", f"{record.name} has no baseline, so only the control plane's pods are compared")
+            compared = ["the control plane's pods"] if baseline.workloads else []
+            compared += ["the node tests"] if baseline.passed_tests else []
+            yield Finding("baseline", f"{record.name} has no baseline, so only {' and '.join(compared)} are compared")
         elif baseline.omitted_count:
             yield Finding("baseline", f"{baseline.omitted_count} further workloads of {record.name} are not compared")
         if baseline and poll.parameters.tests_nodes:

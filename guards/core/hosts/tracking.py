@@ -36,7 +36,7 @@ from guards.core.model import Machine
 from guards.core.observations import Progress
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, find_unavailable_machines
-from guards.core.replacements import Cause, Replacement
+from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe, parse_probes
@@ -176,7 +176,7 @@ def _has_vanished_with_permit(poll: Poll, host: FreedHost) -> bool:
     if record is None:
         return False
     if record.name == host.machine_name:
-        had_permit = record.cause is Cause.PERMIT
+        had_permit = record.cause.is_permitted
     else:
         # The removal of a successor reuses the record of its predecessor, and so its cause.
         had_permit = any(_is_successors_permit(poll, host, record, permit) for permit in gate_of(poll.snapshot).permits)

@@ -55,8 +55,9 @@ class ReplacementStatus(Document):
     cause: str
     """How the replacement began.
 
-    `permit`: a run permitted the removal. `unpermitted`: the machine was removed without a permit, for example by an
-    override or a manual delete. `inferred`: no run saw the removal, so it was deduced afterwards.
+    `permit`: a run permitted the removal. `go-ahead`: it did so for `submit --replace`. `unpermitted`: the machine was
+    removed without a permit, for example by an override or a manual delete. `inferred`: no run saw the removal, so it
+    was deduced afterwards.
     """
     opened_at: datetime
     departed_at: datetime | None

@@ -12,6 +12,7 @@ from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.accounting import is_gate_open, machines_in_set, usable_permits
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.named import (
+    is_on_delete,
     machine_to_delete,
     named_machine,
     named_pool,
@@ -51,6 +52,7 @@ def replace_refusals(poll: Poll) -> list[Finding]:
         return [_refusal(text, commands.repair_remedy(poll, machine))]
 
     refusals = [*_authority_refusals(poll, pool), *_successor_refusals(poll, pool, machine)]
+    refusals += _later_commit_refusals(poll, pool, machine)
     if pool.scope is Scope.CONTROL_PLANE:
         refusals += _control_plane_refusals(poll, pool, machine)
     return refusals or list(_last_copy_refusals(poll, machine))
@@ -120,6 +122,18 @@ def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Fi
         for blocker in find_creation_blockers(poll, with_successor_version(pool, machine)):
             roll_out = new_run_remedy(commands.submit_everything(poll), text="roll out the pending change instead")
             yield _refusal(f"{machine.name} would get no successor: {blocker.text}", roll_out)
+
+
+def _later_commit_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
+    """Refuse to give the successor a spec that was committed after the person had been told which one it gets."""
+    submitted_at, pin = poll.run_state.workflow.submitted_at, poll.run_state.pinned_pools.get(pool.uid)
+    may_get_new_spec = machine.outdated_reasons if pool.scope is Scope.CONTROL_PLANE else is_on_delete(pool)
+    if submitted_at is None or not may_get_new_spec:
+        return
+    if (pool.spec_changed_at and pool.spec_changed_at > submitted_at) or (pin and pin.generation != pool.generation):
+        text = f"{pool} has changed since this run was submitted, and the successor of {machine.name} would get that"
+        again = commands.submit_replacement(poll, machine.name)
+        yield _refusal(text, new_run_remedy(again, text=f"if you want the new spec, replace {machine.name}"))
 
 
 def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:

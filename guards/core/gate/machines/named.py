@@ -45,11 +45,12 @@ def named_pool(poll: Poll) -> Pool | None:
 
 def started_replacement(poll: Poll) -> Replacement | None:
     """Return the record that has tracked the named machine since its removal began, or None."""
+    return next((record for record in tracked_records(poll).replacements if is_named_replacement(poll, record)), None)
+
+
+def is_named_replacement(poll: Poll, record: Replacement) -> bool:
     name = poll.parameters.replace_machine
-    for record in tracked_records(poll).replacements:
-        if record.removal_started_at and name in (record.name, record.removed_machine_name):
-            return record
-    return None
+    return bool(name and record.removal_started_at) and name in (record.name, record.removed_machine_name)
 
 
 def note_named_machine(poll: Poll) -> RunState:
@@ -101,9 +102,13 @@ def is_given_up(poll: Poll, removal: Removal) -> bool:
     return bool(removal.permit.go_ahead_of) and is_vouched_for and removal.loss is Loss.BROKEN
 
 
+def is_on_delete(pool: Pool) -> bool:
+    return pool.strategy.type == "OnDelete"
+
+
 def old_set_of(pool: Pool, machine: Machine) -> MachineSet | None:
     """Return the outdated MachineSet that would create this worker's successor, or None if that gets the new spec."""
-    if pool.strategy.type == "OnDelete":
+    if is_on_delete(pool):
         return None  # its old MachineSets create no Machines
     old_sets = (machine_set for machine_set in pool.machine_sets if machine_set.is_outdated)
     return next((machine_set for machine_set in old_sets if machine_set.uid == machine.machine_set_uid), None)

@@ -31,6 +31,14 @@ def with_required_tests(poll: Poll, baseline: WorkloadBaseline) -> WorkloadBasel
     return replace(baseline, passed_tests=tuple(required))
 
 
+def unaccepted_tests(poll: Poll) -> tuple[str, ...]:
+    """Return the tests for the successor of a Node that was down: all whose failure no operator has accepted."""
+    cluster_baseline = renewed_baseline(poll)
+    accepted_names = cluster_baseline.accepted_names if cluster_baseline else ()
+    tests = NodeTest if poll.parameters.tests_nodes else ()
+    return tuple(test.value for test in tests if node_test_name(test) not in accepted_names)
+
+
 def witness_node_names(poll: Poll, successor: Machine) -> tuple[str, ...]:
     """Return some available Nodes that the rollout has not replaced, first those of the successor's pool."""
     if not poll.parameters.tests_nodes:

@@ -11,7 +11,7 @@ from guards.core.gate.machines.accounting import scale_down_needs_permit
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.poll import Poll, timestamp_age
-from guards.core.replacements import Cause, Replacement
+from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.shared.canary import parse_canary
 from guards.shared.durations import format_duration
@@ -58,4 +58,4 @@ def _needs_soak(poll: Poll, record: Replacement) -> bool:
         return True
     # After a scale-down, the health checks normally show that the storage has rebuilt the lost copies. If a run has
     # permitted the removal and the pool has no check, only the soak time gives the storage time to do so.
-    return record.cause is Cause.PERMIT and not checks_for_pools(poll, [record.pool_key])
+    return record.cause.is_permitted and not checks_for_pools(poll, [record.pool_key])
