@@ -131,9 +131,9 @@ def _outcome(workflow: Workflow, *, repair: bool) -> str:
         return "stopped"
     if workflow.exit:
         return "refused" if len(workflow.steps) == 1 else "failed"
-    if repair:
+    if repair and not workflow.parameters.replace_machine:
         return "repaired"
-    partial = workflow.parameters.scope != "all"
+    partial = workflow.parameters.scope != "all" or bool(workflow.parameters.replace_machine)
     return "skipped" if partial or str(workflow.steps[-1][1].decision) in NOT_A_ROLLOUT else "completed"
 
 
