@@ -8,7 +8,7 @@ from guards.simulator.controllers.health_checks import add_health_check
 from guards.simulator.timing import NEVER
 from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.lab import HOUR, REPAIR, Lab
-from tests.support.rollouts.replacing import replace_machine
+from tests.support.rollouts.replacing import attend, replace_machine
 
 pytestmark = pytest.mark.thorough
 
@@ -109,3 +109,30 @@ def test_no_other_machine_is_remediated() -> None:
     remediation = {"maxRemediations": "2", "remediate": "reboot-delete", "stuckAfter": "1m"}
     run = replace_machine(lab, "w-2", HOUR, **remediation)
     assert (run.exit, run.logged("act"), lab.removed) == (4, "", ["w-2"])
+
+
+@pytest.mark.parametrize("event", [faults.cut_power, faults.delete])
+def test_word_lapses_if_another_machine_is_lost_while_the_run_is_queued(event) -> None:
+    lab = Lab()
+    lab.check(lambda: is_whole(lab))
+    lab.break_node("w-2")
+    attend(lab, "w-2")
+    run = lab.start(replaceMachine="w-2", repairMachines="w-2")
+    run.publish("Pending")
+    lab.advance(10)
+    event(lab, "w-1")
+    lab.advance(300)
+    run.execute(HOUR)
+    assert "w-2" not in lab.removed
+    run.refused("repair")
+    replace_machine(lab, "w-2", HOUR, repairMachines="w-2")
+    assert "w-2" in lab.removed
+
+
+def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
+    lab = Lab()
+    faults.not_ready(lab, "w-2")
+    lab.after(REPAIR + 30, faults.not_ready, lab, "w-1")
+    lab.advance(40)
+    replace_machine(lab, "w-2", HOUR, repairMachines="w-2").refused("repair")
+    assert lab.removed == []

@@ -23,12 +23,13 @@ from guards.core.gate.machines.named import (
 )
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
-from guards.core.gate.machines.removals import Removal
+from guards.core.gate.machines.removals import Removal, holds_no_data
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.hooks import find_machine
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll
+from guards.core.poll import Poll, is_ready, is_state_unknown
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
 from guards.shared.messages.text import did_you_mean
@@ -156,12 +157,36 @@ def _control_plane_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterato
 
 
 def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
-    """Refuse a machine that is down and may have the last copy of some data, unless `--machine` names it too."""
-    if machine.name in poll.parameters.repair_machines or not is_down(machine, poll):
-        return
-    if reason := name_required_reason(poll, machine):
+    """Refuse a machine that is down and may have the last copy of some data, unless `--machine` names it too.
+
+    That word lapses with the loss of a further machine, which may have been where the data existed.
+    """
+    reason = name_required_reason(poll, machine) if is_down(machine, poll) else ""
+    if reason and machine.name in poll.parameters.repair_machines:
+        changed = _changed_since_submission(poll, machine)
+        later = f"{join_machine_names(changed)} failed, left or came after --machine had been given"
+        reason = f"{reason}, and {later}" if changed else ""
+    if reason:
         remedies = commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
         yield Finding("repair", reason, remedies=remedies, key=LAST_COPY_KEY)
+
+
+def _changed_since_submission(poll: Poll, named: Machine) -> list[Machine]:
+    """Return the other machines that show a loss of which the person could not know. A new one may follow a wipe."""
+    submitted_at = poll.run_state.workflow.submitted_at
+    if submitted_at is None:
+        return []
+    records = tracked_records(poll).replacements
+    expected = {each.successor_name for each in records if (each.removal_started_at or submitted_at) < submitted_at}
+    changed = []
+    for machine in poll.snapshot.machines:
+        has_failed = not is_ready(machine) and not is_state_unknown(machine) and not holds_no_data(poll, machine)
+        times = [machine.deleting_since, machine.ready_since if has_failed else None]
+        if machine.name not in expected:
+            times.append(machine.created_at)
+        if machine is not named and any(time > submitted_at for time in times if time):
+            changed.append(machine)
+    return changed
 
 
 def give_up_remedy(poll: Poll, machine: Machine) -> Remedy:
