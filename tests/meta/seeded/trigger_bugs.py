@@ -66,7 +66,7 @@ BUGS = (
     Bug("look-status-counts", "guards/kube/fields.py", 'not get_str(manager, "subresource") and ', "", L + "test_backstop_starts_no_run_if_the_control_plane_is_deleting_unlabelled_or_not_recently_changed[old, only the status is young]"),
     Bug("look-labels-count", "guards/kube/fields.py", ' and "f:spec" in get_dict(manager, "fieldsV1")', "",
         L + "test_backstop_starts_no_run_if_the_control_plane_is_deleting_unlabelled_or_not_recently_changed[old, only others' fields are young]"),
-    Bug("look-oldest", "guards/kube/fields.py", "return max((time", "return min((time", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
+    Bug("look-oldest", "guards/kube/fields.py", "_owns_spec(manager))\n    return max(", "_owns_spec(manager))\n    return min(", L + "test_time_of_the_last_spec_change_is_read_from_the_newest_managed_fields_entry"),
     Bug("look-duplicate-fails", LOOK, "    except Conflict:\n", "    except Malformed:\n", L + "test_periodic_resync_succeeds_if_the_sensor_has_just_created_the_same_workflow"),
     Bug("look-error-is-none", LOOK, "    except NotFound:\n", "    except KubeError:\n", L + "test_backstop_command_fails_on_an_api_error_and_names_the_affected_control_plane[look]"),
     Bug("look-stops-at-the-first", LOOK, "yield error_report(f\"{kind}s in {namespace}\", error)\n            return",
