@@ -112,6 +112,15 @@ class Poll(Memoizing):
         workflow = self.run_state.workflow
         return pool.scope is Scope.WORKERS and (workflow.leaves_workers or pool.name in workflow.left_pool_names)
 
+    @cached_property
+    def pool_names_to_advise(self) -> tuple[str, ...]:
+        """Return the `--pool` of the next ordinary run, which takes no left pool while another is unfinished."""
+        left_names = self.run_state.workflow.unadvised_pool_names
+        if self.parameters.pools or not left_names:
+            return self.parameters.pools
+        others = [pool for pool in self.pools if pool.scope is Scope.CONTROL_PLANE or pool.name not in left_names]
+        return tuple(pool.selectors[0] for pool in others if not (pool.is_exempt or _is_finished(self.snapshot, pool)))
+
     def is_left_alone(self, pool: Pool) -> bool:
         """Return whether only a person's next run may roll out the pool."""
         return self.is_stopped(pool) or self.is_unrequested(pool)

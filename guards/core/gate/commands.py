@@ -46,7 +46,10 @@ def _namespace_flag(parameters: Parameters) -> str:
 
 def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
     """Return the command for another run, which has this run's scope and pools unless `scope` is given."""
-    rerun_flags = format_rerun_flags(poll.parameters, scope, acknowledge=acknowledge)
+    parameters = poll.parameters
+    if not parameters.repair:
+        parameters = parameters.with_scope(parameters.scope, poll.pool_names_to_advise)
+    rerun_flags = format_rerun_flags(parameters, scope, acknowledge=acknowledge)
     return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
 
 

@@ -51,7 +51,7 @@ class StopJudge:
 
     1. `stop` always counts. Argo's Stop, Terminate and Delete count once the run has passed preflight.
     2. A person's run that passes preflight ends the stop for its scope. It does for the other scope too, if nothing is
-       outdated, pending or paused there. One with `--pool` ends it for those pools, or for all if the others are so.
+       outdated, pending or paused there. One with `--pool` ends it for those pools only.
     3. Commits, repairs, retries, `--replace` and `stop --after-machine` end none.
     4. A run that was created before a stop ends none and takes no machine. Neither does one that Argo has retried.
     5. Nothing else is a stop, so no run fails with `[stopped]` unless there is one.
@@ -101,7 +101,9 @@ class StopJudge:
         pools = [pool for pool in site.pools() if pool.scope == scope and not covers(run, pool)]
         if run.parameters.pools:
             self._named_since |= {pool.name for pool in site.pools() if covers(run, pool)}
-            pools = pools and [pool for pool in site.pools() if not covers(run, pool)]
+            if any(pool.name not in self._named_since for pool in site.pools()) and pools:
+                return
+            pools = []
         is_outdated = any(not machine.up_to_date for pool in pools for machine in site.machines(pool))
         if is_outdated or any(map(site.is_paused, pools)):
             return

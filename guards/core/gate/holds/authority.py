@@ -6,7 +6,8 @@ from guards.core.gate import commands
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.poll import is_state_unknown
+from guards.core.model import Pool
+from guards.core.poll import Poll, is_state_unknown
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
@@ -33,11 +34,16 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
     if is_covered_by_override(poll, request.removal.permit):
         yield Finding("override", "an operator has permitted it")
     if not poll.covers(pool):
-        submit = commands.submit_wider(poll, pool) if poll.parameters.pools else commands.submit(poll, scope=pool.scope)
-        yield Finding("scope", "not in this run's scope", remedies=(new_run_remedy(submit),))
+        # A failure repeats this remedy, and must not offer the spec that has failed to a pool that was left out.
+        remedies = () if pool in poll.unnamed_pools else (new_run_remedy(_submit_with(poll, pool)),)
+        yield Finding("scope", "not in this run's scope", remedies=remedies)
     if poll.run_state.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
         start_again = new_run_remedy(commands.submit(poll))
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
+
+
+def _submit_with(poll: Poll, pool: Pool) -> str:
+    return commands.submit_wider(poll, pool) if poll.parameters.pools else commands.submit(poll, scope=pool.scope)
 
 
 def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
