@@ -250,7 +250,9 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     refuse_replacement_in_a_step(parameter_texts)
     literal_values = {name: text for name, text in parameter_texts.items() if text and not _is_expression(text)}
     # This raises BadInput for an invalid value. The parser also requires a cluster, so pass a placeholder.
-    read_parameters({"clusterName": "any", **literal_values})
+    literals = read_parameters({"clusterName": "any", **literal_values})
+    if "pools" in parameter_texts and not (literals.pools or _is_expression(parameter_texts["pools"])):
+        raise RunError("pools has no name. Next: name a pool, or leave it out to roll out all")
     return parameter_texts
 
 

@@ -31,6 +31,8 @@ def left_pools(poll: Poll, record: RequestRecord) -> list[Pool]:
 
 def pools_to_resume(poll: Poll, record: RequestRecord) -> tuple[str, ...]:
     """Return the names for the `--pool` of an advised run, which takes no left pool while another is unfinished."""
+    if poll.parameters.pools:  # as in `plan --pool`
+        return poll.parameters.pools
     left = [] if poll.parameters.replace_machine else left_pools(poll, record)
     others = [pool for pool in poll.snapshot.pools if left and pool not in left and not pool.is_exempt]
     return tuple(pool.selectors[0] for pool in others if not is_at_rest(poll, pool))

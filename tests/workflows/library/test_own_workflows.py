@@ -376,3 +376,19 @@ def test_argo_lint_accepts_workflows_with_rollout_steps(build: Any, repository: 
     done = subprocess.run(lint, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "no linting errors found" in done.stdout, done.stdout + done.stderr
+
+
+def test_step_passes_its_pools_to_the_run() -> None:
+    with workflow() as built, Steps(name="all"):
+        rollout(FLEET, "staging", {"pools": "control-plane,gpu"})
+    ((call,),) = part(built.to_dict(), "all")["steps"]
+    inputs = {each["name"] for each in part(built.to_dict(), call["template"])["inputs"]["parameters"]}
+    assert "pools" in inputs
+    step = read_submit_parameters(INPUTS | {"pools": arguments(call)["pools"]})
+    assert step.arguments["pools"] == "control-plane,gpu"
+
+
+@pytest.mark.parametrize("pools", ["", ",", " "])
+def test_pools_without_a_name_do_not_stand_for_every_pool(pools: str) -> None:
+    with workflow(), Steps(name="all"), pytest.raises(RunError, match="pools has no name"):
+        rollout(FLEET, "staging", {"pools": pools})

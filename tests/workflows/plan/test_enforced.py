@@ -50,6 +50,22 @@ def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_worke
     assert ["--scope workers" in command for each in plan.insights for command in each.commands] == [True]
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize("is_applied", [False, True], ids=["in git", "applied"])
+def test_plan_of_one_pool_suggests_a_run_of_that_pool_only(tmp_path: Path, is_applied: bool) -> None:
+    world = Person(cluster="homelab", workers={"homelab-workers": 2, "other": 1}, enforce=True)
+    for pool in ("other", "homelab-workers") if is_applied else ("other",):
+        world.change_pool_spec(pool, config="2")
+    world.advance(60)
+    live = replace(reader(world), mode=DetectedMode(is_enforcing=True))
+    live.poller.observer.parameters = parameters(enforce="true")
+    commits = None if is_applied else change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))
+    plan = build_live_plan(preview_run(live, parameters(pools="homelab-workers"), commits))
+    submits = [command for each in plan.insights for command in each.commands if " submit " in command]
+    assert submits
+    assert all("--pool homelab-workers" in command and "other" not in command for command in submits), submits
+
+
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
 @pytest.mark.thorough
 def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_after_another(
