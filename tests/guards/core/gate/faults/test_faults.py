@@ -282,3 +282,9 @@ def test_preview_skips_only_the_pools_that_are_behind_an_upgrade():
     x_pool = {"skipped_preflight_checks": (STABLE_CONTROL_PLANE,), "version": "v1.34.0"}
     poll = during(baseline(new="w-1 x-1"), cp="old+v1.34 old old", x=OLD, x_pool=x_pool)
     assert [machine.name for machine in machines_to_go_again(poll)] == ["x-1"]
+
+
+@pytest.mark.parametrize(("name", "goes"), [("w-1", False), ("cp-1", True)])
+def test_named_worker_does_not_go_again_because_its_successor_gets_the_same_spec(name, goes):
+    poll, pool, removal = taking(during(owing(released="cp-1 w-1"), cp=OLD), name)
+    assert goes_again(poll, pool, replace(removal, permit=replace(removal.permit, go_ahead_of="run"))) is goes

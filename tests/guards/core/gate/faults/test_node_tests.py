@@ -9,13 +9,26 @@ from guards.core.gate.conditions.node_tests import (
     takes_only_failing_nodes,
     untested_waits,
 )
-from guards.core.gate.replacements.baselines import waiver_remedies
+from guards.core.gate.replacements.baselines import waiver_remedies, with_baseline
+from guards.core.gate.replacements.cluster_baseline import with_accepted
 from guards.core.gate.replacements.node_tests import with_required_tests, witness_node_names
+from guards.core.replacements import Cause
 from guards.core.workloads import WorkloadBaseline
 from guards.shared.messages.remedies import Risk
 from guards.shared.node_test import NodeTest
 from tests.support.core.builders import NOON
-from tests.support.gate.faults import BEGUN, WEB, baseline, broken, during, failed_test, owing, surveyed, taking
+from tests.support.gate.faults import (
+    BEGUN,
+    WEB,
+    baseline,
+    broken,
+    during,
+    failed_test,
+    owing,
+    replaced_by,
+    surveyed,
+    taking,
+)
 from tests.support.gate.polls import NEW, OLD, cases, machine_of, permit, with_machine
 from tests.support.gate.second_check import violated_invariants
 
@@ -117,3 +130,19 @@ def test_tests_that_worked_nowhere_would_hold_a_machine_of_the_next_run(stored, 
 @pytest.mark.parametrize(("failing", "expected"), [("cp-1", set()), ("cp-2", {"replacement"})])
 def test_second_check_lets_only_the_failing_node_itself_go(failing, expected):
     assert violated_invariants(during(owing(failed_test("dns", failing)), cp=OLD), permit("cp-1")) == expected
+
+
+@pytest.mark.parametrize(
+    ("cause", "stored", "facts", "tests"),
+    **cases({
+        "a person has named it": (Cause.GO_AHEAD, None, {}, set(NodeTest)),
+        "a test is accepted": (
+            Cause.GO_AHEAD, with_accepted(during().snapshot, UNTESTED), {}, set(NodeTest) - {"dns"},
+        ),
+        "no node test": (Cause.GO_AHEAD, None, NO_NODE_TEST, set()),
+        "a repair": (Cause.PERMIT, None, {}, set()),
+    }),
+)  # fmt: skip
+def test_successor_of_a_named_control_plane_machine_that_was_down_must_pass_the_tests(cause, stored, facts, tests):
+    record = with_baseline(during(stored, **facts), replaced_by("cp-1", workload_baseline=None, cause=cause))
+    assert set(record.workload_baseline.passed_tests) == tests
