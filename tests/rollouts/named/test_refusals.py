@@ -91,3 +91,11 @@ def test_other_pool_may_stay_paused_and_outdated() -> None:
     lab = Lab("v", workers={"v": 1, "w": 2})
     faults.pause(lab, "MachineDeployment", "v")
     assert (replace_machine(lab, "w-2", HOUR).exit, lab.removed) == (0, ["w-2"])
+
+
+def test_repeating_a_finished_replacement_names_no_other_machine() -> None:
+    lab = Lab()
+    assert replace_machine(lab, "w-2").exit == 0
+    again = replace_machine(lab, "w-2", HOUR)
+    again.refused("replace")
+    assert [machine.name for machine in lab.machines() if machine.name in again.sentence] == []

@@ -32,7 +32,6 @@ from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
-from guards.shared.messages.text import did_you_mean
 
 LAST_COPY_KEY = "last-copy"
 """The key of the refusal that `--machine` lifts."""
@@ -86,8 +85,10 @@ def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
                 f"{name} has a new UID, so it may be another machine", commands.inspect_machines_remedy(poll)
             )
         return
-    hint = did_you_mean(name, [machine.name for machine in poll.snapshot.machines])
-    text = f"no gated pool of Cluster {poll.snapshot.cluster.name} has a Machine {name}{hint}"
+    # No similar name is offered: after a finished replacement, that would be another machine of the pool.
+    on_node = join_truncated(machine.name for machine in poll.snapshot.machines if machine.node_name == name)
+    hint = f"that is the Node of Machine {on_node}" if on_node else "it may have been replaced already"
+    text = f"no gated pool of Cluster {poll.snapshot.cluster.name} has a Machine {name} ({hint})"
     yield _refusal(text, commands.inspect_machines_remedy(poll))
 
 
