@@ -182,6 +182,7 @@ def _submit(
         return body
 
     if dry_run is DryRun.CLIENT:
+        print_warnings(_client_dry_run_warnings(target))
         yield _Submission(target, build_body(target))
     elif server := select_argo_server(options.kubeconfig, options.context):
         print_message(f"Argo Server {server.connection.server_url}  (from ARGO_SERVER)", bold=True)
@@ -201,6 +202,14 @@ def _submit(
             for note in notes:
                 print_message(note)
             yield _Submission(target, workflow, client, progress_client=client if watch else None)
+
+
+def _client_dry_run_warnings(target: Target) -> Iterator[str]:
+    name = target.parameters.replace_machine
+    if name or target.parameters.pools:
+        yield f"only --dry-run server checks the name after {'--replace' if name else '--pool'}"
+    if name:
+        yield f"a run that you create from this Workflow leaves {name} in place, because only `submit` deletes it"
 
 
 def _replace(

@@ -171,6 +171,8 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     if spec.name in ("pools", "repairMachines"):
         help_text += " The flag can be repeated."
         value_type = list[str] | None
+    elif spec.name == "replaceMachine":  # so that a second name is rejected, and does not take the first one's place
+        value_type = list[str] | None
     default = _DEFAULT_DESCRIPTIONS.get(spec.name, spec.default or "empty")
     help_text += f" [default: {default}]"
 

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.parameters import USER_PARAMETER_SPECS, Parameters, Scope
-from guards.shared.messages.text import did_you_mean
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.naming import ARGO_NAMESPACE, RUN_DEADLINE
 from workflows.terminal.problem import CommandError
 
@@ -98,8 +99,9 @@ def _check_replacement(arguments: Mapping[str, str]) -> None:
     name = arguments.get("replaceMachine")
     if name is None:
         return
-    if not name.strip():  # such as an unset shell variable, which must not start a whole rollout
-        raise CommandError(Exit.USAGE, "--replace needs the name of a Machine. Next: capi-rollout status")
+    if not _is_machine_name(name):  # such as an unset shell variable, which must not start a whole rollout
+        cause = f"--replace needs the name of one Machine, not {short_repr(name)}"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: kubectl -n {arguments['clusterNamespace']} get {MACHINES}")
     contradictions = {
         "--repair": arguments.get("repair") == "true",
         "--pool": arguments.get("pools"),
@@ -108,6 +110,13 @@ def _check_replacement(arguments: Mapping[str, str]) -> None:
     for flag, is_given in contradictions.items():
         if is_given:
             raise CommandError(Exit.USAGE, f"--replace takes only {name}, so it excludes {flag}. Next: pass only one")
+
+
+def _is_machine_name(text: str) -> bool:
+    try:
+        return bool(read_parameters({"clusterName": "any", "replaceMachine": text}).replace_machine)
+    except BadInput:
+        return False
 
 
 def with_control_plane_name(target: Target, name: str) -> Target:

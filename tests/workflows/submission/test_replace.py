@@ -124,6 +124,8 @@ def interrupt() -> None:
     "flags",
     [
         ["--replace", ""],
+        ["--replace", "machine/w-1"],
+        ["--replace", "w-1", "--replace", "w-2"],
         ["--replace", "w-1", "--all"],
         ["--replace", "w-1", "--repair"],
         ["--replace", "w-1", "--pool", "apps"],
@@ -134,7 +136,15 @@ def interrupt() -> None:
 def test_flags_that_ask_for_more_than_one_machine_are_rejected(on: Run, api: FakeApi, flags: list[str]) -> None:
     result = on("submit", *flags)
     assert (result.exit_code, api.requests) == (2, [])
-    assert "--replace" in result.stderr
+    assert "--replace " in result.stderr
+
+
+@pytest.mark.parametrize("flag", ["--replace", "--pool"])
+def test_client_dry_run_warns_that_it_checks_no_name(on: Run, api: FakeApi, flag: str) -> None:
+    result = on("submit", flag, "mistyped", "--dry-run", "client")
+    assert (result.exit_code, api.requests) == (0, [])
+    assert "--dry-run server" in result.stderr
+    assert ("leaves mistyped in place" in result.stderr) == (flag == "--replace")
 
 
 @pytest.mark.thorough
