@@ -26,7 +26,7 @@ from workflows.live.gate import exempt_deployment_names
 from workflows.live.insight import Insight
 from workflows.live.output.screen import format_rough_duration
 from workflows.live.output.status_builder import build_time_left
-from workflows.live.progress import STEADY_PHASES, machine_phase
+from workflows.live.progress import STEADY_PHASES, Phase, machine_phase
 from workflows.live.replacements import describe_machine_state, describe_replacement, known_open_replacements
 from workflows.live.run import Run
 from workflows.live.situation import Situation
@@ -46,13 +46,19 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
         return state
     if busy_machines := machines_in_transition(situation.poll):
         featured = _pick_headline_machine(situation, busy_machines)
-        return f"The rollout is in progress: {featured.name} is {describe_machine_state(situation, featured)}"
+        lead = "No rollout is in progress, but" if _is_only_down(situation) else "The rollout is in progress:"
+        return f"{lead} {featured.name} is {describe_machine_state(situation, featured)}"
     if wait := next(current_waits(situation), None):
         return _describe_wait(wait)
     if any(notice.rule == "back-off" for notice in notices):
         return "The rollout is waiting for a controller to retry"
+    return _describe_quiet_state(situation)
 
-    # No machine is in transition, and nothing is awaited.
+
+def _describe_quiet_state(situation: Situation) -> str:
+    """Describe a cluster in which no machine is in transition, and nothing is awaited."""
+    if situation.active_run and situation.active_run.named_machine:
+        return f"The replacement of {situation.active_run.named_machine} is in progress"
     if _unfinished_scopes(situation.poll):
         if situation.active_run:
             return "The rollout is in progress"
@@ -67,6 +73,14 @@ def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
     if exempt_deployment_names(situation.poll.parameters):
         sentence += ", not counting exempt pools"
     return sentence
+
+
+def _is_only_down(situation: Situation) -> bool:
+    """Return whether machines are not Ready although nothing is being replaced, or is to be."""
+    if situation.active_run or known_open_replacements(situation):
+        return False
+    machines = situation.poll.machines
+    return all(machine_phase(each) in (Phase.DONE, Phase.NOT_READY) and not each.outdated_reasons for each in machines)
 
 
 def _describe_wait(wait: Wait) -> str:

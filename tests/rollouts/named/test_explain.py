@@ -110,3 +110,27 @@ def test_interrupted_replacement_is_continued_alone(ending, is_kept):
         lab.drop_workflow("run-1")
     for verb in ("explain", "status"):
         assert {each for each in advised(lab, verb) if each.startswith("submit")} == {"submit --replace w-2"}
+
+
+def test_go_ahead_is_shown_as_waiting_for_the_command():
+    lab = WithAnOperator()
+    attend(lab, "w-2", deletes=False)
+    lab.run(20, replaceMachine="w-2", scope="workers")
+    assert "`submit --replace` to delete w-2" in read(lab, "status")
+    assert "replacement of w-2" in read(lab, "explain").splitlines()[0]
+
+
+def test_status_cites_the_rule_of_an_unused_go_ahead_once():
+    lab = WithAnOperator()
+    lab.advance(HOUR)
+    attend(lab, "w-2", deletes=False)
+    lab.run(replaceMachine="w-2")
+    assert read(lab, "status").count("[go-ahead]") == 1
+
+
+def test_machine_that_has_just_died_is_no_rollout():
+    lab = WithAnOperator()
+    lab.advance(HOUR)
+    faults.not_ready(lab, "w-2")
+    lab.advance(300)
+    assert read(lab, "explain").startswith("No rollout is in progress, but w-2 ")

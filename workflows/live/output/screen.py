@@ -261,7 +261,7 @@ def render_notice(
     message = printable(notice.cause if notice.choices else notice.what, _MAX_MESSAGE_CHARS)
     if notice.since and now:
         message += f" (for {format_rough_duration(now - notice.since)})"
-    if notice.rule:
+    if notice.rule and not message.endswith(f"[{notice.rule}]"):
         message += f" [{notice.rule}]"
 
     yield from _styled(wrap_text(f"{mark} {message}", width), style)

@@ -65,6 +65,8 @@ def open_replacements(poll: Poll) -> tuple[Replacement, ...]:
 def _describe_next_step(poll: Poll, record: Replacement) -> str | None:
     """Describe what a machine replacement is waiting for, or return None if it is complete."""
     if record.removal_started_at is None:
+        if any(permit.go_ahead_of and permit.name == record.name for permit in gate_of(poll.snapshot).permits):
+            return f"`submit --replace` to delete {record.name}"
         return f"the controller to start removing {record.name}"
     if record.gone_at is None:
         return f"the deletion of {record.removed_machine_name}"
