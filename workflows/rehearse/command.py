@@ -134,6 +134,9 @@ def rehearse(  # noqa: PLR0913 - a parameter is a flag
     is_own_cluster = selects_cluster or any((save, fault, only))
     has_format_flag = log or output is not OutputFormat.TABLE
     modes = _mode_parameters(compare=compare, enforce=enforce, has_format_flag=has_format_flag)
+    if compare and "pools" in options.arguments:
+        cause = "--compare includes a run without the gate, which cannot hold the pools that --pool leaves out"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: pass only one")
     if not from_cluster:
         _warn_of_connection_flags(options)
 

@@ -9,7 +9,6 @@ from datetime import datetime, timedelta
 
 from guards.core.checkpoint import with_history
 from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
-from guards.core.gate import commands
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
 from guards.core.gate.holds.order import control_plane_run_holds
@@ -146,10 +145,11 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
     if parameters.repair or parameters.repair_machines:
         return [f"This run keeps {stop}. A machine that it replaces in a stopped pool gets {SUCCESSOR_SPEC_TEXT}."]
     if (hold := next(control_plane_run_holds(poll), None)) and find_permanent_blocker(poll):
+        selection = "the control plane and these pools" if parameters.pools else "every pool"
         return [
             f"warning: preflight will refuse this run, because {hold.text}. So it keeps {stop}.",
-            f"To {CONTINUE_ROLLOUT_TEXT} of every pool:",
-            f"  {commands.submit(poll, scope=Scope.ALL)}",
+            f"To {CONTINUE_ROLLOUT_TEXT} of {selection}:",
+            f"  {hold.remedies[0].command}",
         ]
 
     stopped = stopped_pools(record, poll.snapshot)

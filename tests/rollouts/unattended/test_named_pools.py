@@ -137,6 +137,7 @@ def test_an_outdated_control_plane_must_be_named(install):
     site = committed(install)
     site.push("cp", is_lost=True)
     site.stop()
+    assert "--pool control-plane --pool x" in preview(site, "--pool", "x")
     site.submit(pools="x")
     run = settle(site)
     assert (run.exit, site.removed) == (3, [])

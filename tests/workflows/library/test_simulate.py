@@ -418,6 +418,7 @@ def test_other_providers_roll_out_in_the_worker_order(site, provider):
         ({"execute": ["smoke"]}, "only a pod"),
         ({"pools": {"wep": 1}}, "did you mean web"),
         ({"pools": {"web": -1}}, "1 to 1000"),
+        ({"pools": ["web"]}, "pass parameters="),
         ({"changed": "web"}, "expected a list"),
         ({"faults": [Fault.power_off("web1")]}, "did you mean web-1"),
         ({"faults": [Fault.failing_check("shp")]}, "did you mean shop"),

@@ -147,6 +147,7 @@ def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fau
         ("--cluster lab", "default/prod. Next: omit --cluster"),
         ("stuck", "--fault stuck"),
         ("--compare --log", "--compare prints one chart of both modes"),
+        ("--compare --pool one", "cannot hold the pools"),
         ("healthy", "omit healthy"),
     ],
 )

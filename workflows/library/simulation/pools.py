@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from pydantic import ValidationError
 
 from guards.parameters import Scope
+from guards.shared.messages.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.rehearse.blueprint import (
@@ -29,6 +30,9 @@ _TYPO_SIMILARITY = 0.85
 
 def build_blueprint(site: Site, cluster: Cluster, requested: Mapping[str, int]) -> tuple[Blueprint, list[str]]:
     """Return the cluster to simulate, and the pools whose size had to be assumed. Raises RunError."""
+    if not isinstance(requested, Mapping):
+        advice = 'to roll out only some pools, pass parameters={"pools": "NAME,NAME"}'
+        raise RunError(f"pools is {short_repr(requested)}, expected sizes by pool name. Next: {advice}")
     blueprint, _ = blueprint_from_site(site, cluster)
     control_plane_name = blueprint.control_plane.name
     sizes = _merge_sizes(cluster, control_plane_name, requested)
