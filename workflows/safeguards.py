@@ -16,7 +16,7 @@ from workflows.site.storage_levels import cluster_storage_entries
 
 CONNECT_NOTE = (
     "The safeguards read the workload cluster. Unless `install` has connected it, run `capi-rollout connect` once "
-    "(docs/install.md#access-to-the-workload-cluster)."
+    "(docs/installation-options.md#access-to-the-workload-cluster)."
 )
 NO_BMC_NOTE = (
     "A run holds the machine of a Sidero host without a BMC. For such hosts, set `hosts.rebootFreed`, or waive "

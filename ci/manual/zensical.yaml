@@ -26,31 +26,37 @@ nav:
       - docs/how-it-works.md
       - docs/install.md
       - docs/your-first-upgrade.md
-      - Migrating: docs/migrating.md
       - docs/limits.md
+  - Special cases:
+      - docs/installation-options.md
+      - docs/a-pending-rollout.md
+      - docs/hosts.md
+      - Migrating: docs/migrating.md
+      - docs/watch-mode.md
   - Set up:
       - docs/safeguards.md
       - docs/storage.md
       - docs/checks.md
       - docs/workloads.md
       - docs/scheduling.md
+      - docs/unattended.md
       - docs/alerts.md
       - docs/gitops.md
       - docs/pull-requests.md
       - docs/renovate.md
       - docs/providers.md
-      - docs/hosts.md
-      - docs/watch-mode.md
   - Extend:
       - docs/hooks.md
       - docs/python.md
       - docs/testing.md
       - docs/examples.md
   - Operate:
+      - docs/other-changes.md
       - docs/a-failed-rollout.md
       - docs/troubleshooting.md
       - docs/repair.md
       - docs/stop-and-override.md
+      - docs/with-kubectl-only.md
       - docs/upgrade-and-uninstall.md
   - Reference:
       - docs/cli.md

@@ -26,13 +26,13 @@ cluster-api:
     the tested one gets a warning.
   do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
 backstop:
-  means: The [backstop](install.md#unattended-operation) checks the clusters between runs. It is on by default.
+  means: The [backstop](unattended.md#the-backstop) checks the clusters between runs. It is on by default.
   do: Remove the key `backstop`, and install again. After you turn it off, delete its CronWorkflow.
 clusters:
   means: Each Cluster in `rollout.yaml` exists, and has the kind of control plane that `controlPlaneProvider` names.
   do: Check that your context is the management cluster, and correct the cluster's entry.
 connection:
-  means: Runs have [access to each workload cluster](install.md#access-to-the-workload-cluster), with the permissions that
+  means: Runs have [access to each workload cluster](installation-options.md#access-to-the-workload-cluster), with the permissions that
     your settings need.
   do: Run `capi-rollout connect`.
 context:
@@ -85,7 +85,7 @@ namespaces:
   means: The namespaces that `rollout.yaml` names for the runs, the EventBus and the Clusters exist.
   do: Create the namespace, or correct its name.
 node-test:
-  means: The DaemonSet of the [node test](install.md#the-node-test) exists, is current, and no
+  means: The DaemonSet of the [node test](installation-options.md#the-node-test) exists, is current, and no
     test fails on the 20 newest Ready Nodes. A test that fails on a Node does not protect that Node's replacement.
     One that passes on no Node holds the rollout.
   do: Run `capi-rollout connect`. For a failed test, read the log of that Node's pod.
@@ -108,7 +108,7 @@ runs:
   means: No stalled or suspended run keeps the next one from starting.
   do: Run `capi-rollout explain`.
 self-managed:
-  means: If a cluster [manages itself](install.md#self-managed-clusters), no selector, affinity, taint, address or volume ties Argo, a provider or
+  means: If a cluster [manages itself](installation-options.md#self-managed-clusters), no selector, affinity, taint, address or volume ties Argo, a provider or
     the run's pods to one Node.
   do: Remove the tie that the message names. **A provider that is wiped with its Node cannot reinstall that host.**
 sync-period:

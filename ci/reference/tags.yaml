@@ -53,7 +53,7 @@ freed-host:
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
     `verify` also reports a gate that git does not sync together with its pools, and `plan` warns of a pool that becomes exempt.
-  do: Follow the message, or run `capi-rollout doctor`. With Argo CD, [commit the gate's Applications](install.md#with-argo-cd).
+  do: Follow the message, or run `capi-rollout doctor`. With Argo CD, [commit the gate's Applications](gitops.md#argo-cd).
     **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
 heartbeat:
   means: Cluster API reports a Node as Ready, but the Node's Lease is stale, missing or unreadable.
@@ -319,11 +319,11 @@ not-requested:
   do: See what is held with `capi-rollout plan`. If you want that rollout, start it with `capi-rollout submit`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
-  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **If a [rollout is pending](install.md#a-pending-rollout),
+  do: Set `maxSurge` to `0` in git. A control plane does not accept a percentage. **If a [rollout is pending](a-pending-rollout.md),
     install the gate first**, or the edit wipes a machine at once.
 max-unavailable:
   means: A MachineDeployment's `maxUnavailable` does not come to exactly one machine.
-  do: Set `maxUnavailable` to `1` in git. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.**
+  do: Set `maxUnavailable` to `1` in git. **If a [rollout is pending](a-pending-rollout.md), install the gate first.**
 parallel-deployments:
   means: In [watch mode](watch-mode.md), more MachineDeployments would roll at once than the budget allows. `verify` also uses this tag for a commit that
     removes or renames a pool.
@@ -346,7 +346,7 @@ shared-budget:
     together**.
 strategy:
   means: A pool has a strategy that the run cannot supervise, or changed it during the run. Only gated workers may use `OnDelete`.
-  do: Use `RollingUpdate` without a surge. **If a [rollout is pending](install.md#a-pending-rollout), install the gate first.** You can
+  do: Use `RollingUpdate` without a surge. **If a [rollout is pending](a-pending-rollout.md), install the gate first.** You can
     instead exempt the pool, **which then rolls out without any checks**.
 stuck-after:
   means: The run would time out before it remediates, because `stuckAfter` is not shorter than its timeout.
@@ -547,7 +547,7 @@ export:
   do: Run the printed `export`. If a generated pool was edited, first undo that, or make `rollout.yaml` say the same.
 health-override:
   means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
-  do: Add the [health override](install.md#with-argo-cd) to `argocd-cm`. With Flux, remove the named `wait` or health check.
+  do: Add the [health override](gitops.md#argo-cd) to `argocd-cm`. With Flux, remove the named `wait` or health check.
 immutable:
   means: The commit edits a template or a field that cannot be changed.
   do: Restore the field. To change a template, give it a new name and refer to that, **which replaces the pool's machines. Never rename or

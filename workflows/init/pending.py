@@ -12,7 +12,7 @@ from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
 from guards.parameters import Parameters
 
-GUIDE = "docs/install.md#a-pending-rollout"
+GUIDE = "docs/a-pending-rollout.md"
 _ADVICE = (
     "Change no pool until `capi-rollout doctor` reports admission-gate as live. Back up first: once the pools' "
     f"strategies suit it, a run can start by itself, and replace the outdated machines. See {GUIDE}"

@@ -121,16 +121,16 @@ class SiteKeys(ConfigSection):
     Clusters roll out only during them.
     """
     bundle: bool = False
-    """Generate the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
+    """Whether `install` applies the manifests. Without it, `install` writes the files and applies none of them.
 
-    Without it, `install` writes the files and applies nothing. With plain kubectl, install the
-    RolloutPermit CRD first.
+    It also generates the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
+    With plain kubectl, install the RolloutPermit CRD first.
     """
     backstop: Backstop | None = None
     """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
     has had none. `continue`, the default, also continues a rollout after a harmless interruption. `all` also starts
     runs for worker-only commits and certificate rotations. With `events.enabled: false`, the default is to start no
-    run. See docs/install.md#unattended-operation.
+    run. See docs/unattended.md#the-backstop.
     """
     backstop_ping: PingSecret | None = None
     """Name of a Secret in `argo.namespace` with the key `url`, and optionally `proxy`. The backstop sends a GET there

@@ -72,7 +72,7 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan, *, active: bool) 
             condition = f"if {machine.name} does not recover and its data exists elsewhere"
             if len(machines) > pool.replicas and not (machine.node_name or machine.has_host):
                 cause = "is an extra Machine without a host"
-                condition = f"if no host is free for {machine.name} (docs/install.md#a-pending-rollout)"
+                condition = f"if no host is free for {machine.name} (docs/a-pending-rollout.md)"
             finding = _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
             if machine in passed_over_members(poll):  # the finding about its unused permit offers the delete
                 finding = replace(finding, remedies=())

@@ -20,7 +20,7 @@ from workflows.safeguards import describe_disabled_safeguards
 ROOT = Path(__file__).parents[3]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SHELL = [line for block in re.findall(r"```sh\n(.*?)```", README, re.DOTALL) for line in block.splitlines() if line]
-SHORTEST_FILE, ADDITION = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
+(SHORTEST_FILE,) = re.findall(r"```yaml\n(.*?)```", README, re.DOTALL)
 NEEDS_CLUSTER = ("kubectl", "scripts/test", "capi-rollout", "pipx", "PLATFORMS=", "docker", "mkdir")
 
 
@@ -39,15 +39,11 @@ def test_readme_begins_with_the_demo_and_test_commands() -> None:
 
 
 @pytest.mark.thorough
-def test_python_blocks_work_with_the_example_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    config = yaml.safe_load((ROOT / "rollout.yaml").read_text() + ADDITION)
-    config["clusters"][0]["trigger"] = False
-    Path("rollout.yaml").write_text(yaml.safe_dump(config))
-    Path("readme.py").write_text("\n".join(re.findall(r"```python\n(.*?)```", README, re.DOTALL)))
-    names = runpy.run_path("readme.py")
-    assert "capi-rollout-submitter" in names["workflow"].to_yaml()
-    names["test_a_broken_daemon_set_costs_one_machine"]()
+def test_python_block_works_with_the_example_config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (block,) = re.findall(r"```python\n(.*?)```", README, re.DOTALL)
+    (tmp_path / "readme.py").write_text(block)
+    monkeypatch.chdir(ROOT)
+    runpy.run_path(str(tmp_path / "readme.py"))["test_a_broken_daemon_set_costs_one_machine"]()
 
 
 def test_first_config_of_the_readme_is_complete_and_has_no_safeguard_off() -> None:

@@ -51,11 +51,11 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the oth
 
 VARIABLES, PIPX, FIND_PLATFORMS, _BUILD_IMAGE = commands("1. Build the CLI and the image")
 (INSTALL,) = commands("2. Install")
-(REBOOT_FREED,) = blocks("install.md", "4. Reboot hosts without a BMC", "yaml")
-_ISSUE_CREDENTIAL, *STORE_CREDENTIAL = commands("4. Reboot hosts without a BMC")
-INSTALL_AGAIN, *COMMIT = commands("5. Apply and commit")
-(DRILL,) = commands("6. Run a drill")
-DOCTOR, *DELETE_EXTRA_MACHINE, SUBMIT_PENDING = filter(None, commands("A pending rollout"))
+(REBOOT_FREED,) = blocks("hosts.md", "Hosts without a BMC", "yaml")
+_ISSUE_CREDENTIAL, *STORE_CREDENTIAL = commands("The credential", "hosts.md")
+INSTALL_AGAIN, *COMMIT = commands("4. Apply and commit")
+(DRILL,) = commands("5. Run a drill")
+DOCTOR, *DELETE_EXTRA_MACHINE, SUBMIT_PENDING = filter(None, commands("A pending rollout", "a-pending-rollout.md"))
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 WORKERS = (WEB, "worker-2", "worker-3", "worker-4")

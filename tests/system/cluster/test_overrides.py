@@ -1,4 +1,4 @@
-"""The commands of docs/stop-and-override.md, run as written against the real controllers."""
+"""The commands of docs/with-kubectl-only.md, run as written against the real controllers."""
 
 import json
 import re
@@ -13,8 +13,8 @@ from tests.system.cluster.support.management import ROOT, Management, wait_for
 
 pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
-PAGE = (ROOT / "docs/stop-and-override.md").read_text(encoding="utf-8")
-BLOCKS = dict(re.findall(r"^###? ([^\n]+)\n[^#]*?```sh\n(.*?)```", PAGE, re.MULTILINE | re.DOTALL))
+PAGE = (ROOT / "docs/with-kubectl-only.md").read_text(encoding="utf-8")
+BLOCKS = dict(re.findall(r"^##? ([^\n]+)\n[^#]*?```sh\n(.*?)```", PAGE, re.MULTILINE | re.DOTALL))
 NUDGE = "Skip the back-off"
 
 

@@ -50,8 +50,8 @@ class Installation:
         assert len(self.lab.seen.departures) == count
 
     def follow(self, *headings: str, machine: str = "") -> None:
-        """Run the kubectl commands under these headings of docs/stop-and-override.md, as they are written."""
-        page = (ROOT / "docs/stop-and-override.md").read_text()
+        """Run the kubectl commands under these headings of docs/with-kubectl-only.md, as they are written."""
+        page = (ROOT / "docs/with-kubectl-only.md").read_text()
         blocks = [
             re.findall(rf"# {heading}\n.*?```sh\n(.*?)```", page, re.DOTALL)[0]
             for heading in ("With kubectl only", *headings)

@@ -50,7 +50,7 @@ def config(namespace: str, image: str) -> Object:
 
 
 def install(management: Management, repository: Repository, namespace: str, folders: Sequence[str] = ()) -> None:
-    """Let Argo CD install the orchestrator in `namespace` as in docs/install.md, and create the config's clusters.
+    """Let Argo CD install the orchestrator in `namespace` as in docs/gitops.md, and create the config's clusters.
 
     With `folders`, their Applications take the place of the page's, and are not in git.
     """

@@ -31,7 +31,7 @@ from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT
 from workflows.doctor.rows import ResultRow, good, warning_row
 from workflows.holding.deployments import find_container, read_flag
 
-_MANUAL = "docs/install.md#self-managed-clusters"
+_MANUAL = "docs/installation-options.md#self-managed-clusters"
 _ALLOW_TWO_NODES = f"let it run on at least two Nodes:\n{_MANUAL}"
 _MOVE_THE_DATA = f"give it a volume that other Nodes can mount:\n{_MANUAL}"
 _MOVE_THE_ADDRESS = f"give it an address that moves between Nodes:\n{_MANUAL}"

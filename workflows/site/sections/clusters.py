@@ -214,7 +214,7 @@ class Cluster(ConfigSection):
     control_plane_service_account: ServiceAccount | None = None
     """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
     exempt: Exempt = Exempt()
-    """Pools that are exempt from the gate: their machines are replaced without permits.
+    """Pools that roll out with no gate: Cluster API replaces their machines without permits.
 
     A run's preflight check never fails because of how these pools are configured.
     """

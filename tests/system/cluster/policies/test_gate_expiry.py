@@ -126,7 +126,7 @@ def test_without_managed_fields_only_a_permit_without_an_expiry_is_valid(gate: G
 
 def restore_command() -> str:
     (line,) = (
-        each for each in (ROOT / "docs/stop-and-override.md").read_text().splitlines() if "--server-side" in each
+        each for each in (ROOT / "docs/with-kubectl-only.md").read_text().splitlines() if "--server-side" in each
     )
     return line
 
