@@ -78,6 +78,8 @@ examples:
   capi-rollout plan                        preview the next rollout
   capi-rollout submit --watch              start a run and follow it
 
+A path such as docs/install.md names a page in the project's repository.
+
 {EXIT_CODES_HELP}"""
 )
 def main(

@@ -66,7 +66,7 @@ _SKIP_REASONS = {
 _EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200
 _SIDECAR_REMEDIES = (
-    safe_remedy("name a mirror of the image in preconditions.talosctl, export and sync"),
+    safe_remedy("name a mirror of the image in preconditions.talosctl, and run install"),
     Remedy("to roll out without validating the Talos configuration, set that key to false", loss=Risk.SAFEGUARDS),
 )
 _EXIT_MESSAGE = re.compile(r"^[\w-]+: \w+ \(exit code \d+\): (.+)", re.DOTALL)

@@ -96,7 +96,7 @@ def validate_waiver(text: str) -> str:
 def waiver_instructions(rule: str, *names: str) -> str:
     """Return instructions for waiving an unmet precondition."""
     waivers = ", ".join(f"{rule}/{name}" for name in names)
-    return f"to waive it, add {waivers} to preconditions.waive, export and sync"
+    return f"to waive it, add {waivers} to preconditions.waive, and run install"
 
 
 def is_waived(waivers: Iterable[str], rule: str, name: str) -> bool:

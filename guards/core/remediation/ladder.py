@@ -97,7 +97,7 @@ def _escalate_to_delete(machine: Machine, poll: Poll, answers: TalosAnswers, rea
     if poll.parameters.remediate is Remediate.REBOOT:
         allow_deletion = Remedy(
             f"to let runs delete a stuck machine such as {machine.name}, with the data on its disks, set "
-            "`parameters: {remediate: reboot-delete}`, export and sync"
+            "`parameters: {remediate: reboot-delete}`, and run install"
         )
         why = f"{reason}, and remediate is reboot, so it is not deleted"
         return _no_action_left(machine, poll, why, allow_deletion)

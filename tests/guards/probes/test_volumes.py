@@ -99,7 +99,7 @@ def test_a_machine_with_data_is_held_until_its_claim_is_waived(put, machine, sta
     assert permitted(poll) == []
     assert wait.urgent is True
     assert reasons_not_to_start(poll) == []
-    assert f"add {waiver} to preconditions.waive, export and sync; then stop the run: capi-rollout stop" in str(
+    assert f"add {waiver} to preconditions.waive, and run install; then stop the run: capi-rollout stop" in str(
         wait.finding
     )
     assert permitted(probed(**state, waive=f"{waiver}x")) == []

@@ -41,7 +41,7 @@ def test_a_run_replaces_the_machines_before_the_held_one_and_the_printed_way_out
     assert (run.exit, lab.removed) == (None, [*CP, "w-1"])
     (page,) = lab.urgent
     (waiver,) = set(
-        re.findall(r"add (\S+) to preconditions.waive, export and sync; then stop the run: \S+ stop", page.text)
+        re.findall(r"add (\S+) to preconditions.waive, and run install; then stop the run: \S+ stop", page.text)
     )
     lab.stop_run()
     lab.run(waive=waiver, **ON).succeeded()

@@ -95,7 +95,7 @@ def test_explain_leads_with_every_test_that_works_nowhere(stuck_after):
 
     assert advice.startswith("These node tests pass on no Ready Node: peers, api, dns, resolver, kubelet.")
     assert "the API server cannot read logs" in advice
-    assert re.search(r"nodeTest: false, export and sync Then stop the run: .* capi-rollout submit", advice)
+    assert re.search(r"nodeTest: false, and run install Then stop the run: .* capi-rollout submit", advice)
     assert all(f"node test {test} on every Node" in prompt for test in (*POD_TESTS, "kubelet"))
 
 

@@ -60,7 +60,7 @@ def accept_untested_remedy(poll: Poll) -> Remedy:
 def node_test_setup_remedies(poll: Poll) -> tuple[Remedy, Remedy]:
     """Return how to deploy the node test, and how to do without it."""
     deploy = "deploy the current node test, with an image in preconditions.nodeTest if the Nodes cannot pull its own"
-    opt_out = "to roll out without the node test, set preconditions.nodeTest: false, export and sync"
+    opt_out = "to roll out without the node test, set preconditions.nodeTest: false, and run install"
     return safe_remedy(deploy, commands.cli(poll, "connect")), relaxed_config_remedy(poll, opt_out)
 
 

@@ -46,7 +46,7 @@ def deadline_warnings(
     text = f"the rollout takes about {estimate}{basis}, but a run fails after {format_duration(deadline)}"
 
     suggested_deadline = format_duration(_round_up(_DEADLINE_MARGIN * total, timedelta(hours=1)))
-    fix = safe_remedy(f"for new runs, set argo.deadline to {suggested_deadline} in rollout.yaml, export and sync")
+    fix = safe_remedy(f"for new runs, set argo.deadline to {suggested_deadline} in rollout.yaml, and run install")
     yield Finding("run-limit", f"{text}, and the rollout then {effect}", remedies=(fix,), key="deadline")
 
 
