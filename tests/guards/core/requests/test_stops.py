@@ -231,3 +231,17 @@ def test_a_run_of_the_workers_ends_the_stop_also_for_pools_that_are_added_later(
 def test_pools_that_a_person_has_left_out_bind_no_run_of_a_person(origin, names):
     record = replace(after_a_stop(origin), left_pool_names=("x",))
     assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).left_pool_names == names
+
+
+@pytest.mark.parametrize(
+    ("origin", "is_repair", "names"),
+    [(Origin.TRIGGER, False, ("x",)), (Origin.PERSON, True, ("x",)), (Origin.PERSON, False, ())],
+)
+def test_only_a_persons_ordinary_run_advises_a_run_of_the_pools_that_were_left_out(origin, is_repair, names):
+    record = replace(after_a_stop(origin, is_repair=is_repair), left_pool_names=("x",))
+    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).unadvised_pool_names == names
+
+
+def test_a_stop_is_over_once_every_pool_has_been_named():
+    record = after_a_stop(pool_names=("control-plane", "w", "x"))
+    assert record_passed_preflight(THREE_POOLS, record).stop == Stop()
