@@ -75,7 +75,7 @@ _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
     "pools": ("--pool", "--pools"),
     "repairMachines": ("--machine", "--repair-machines"),
-    "replaceMachine": ("--replace",),
+    "replaceMachine": ("--replace", "--replace-machine"),
 }
 HIDDEN_PARAMETERS = ("tcpGeneration",)
 """The run parameters that only the trigger sets. Their flags work, but the help and docs/cli.md omit them."""

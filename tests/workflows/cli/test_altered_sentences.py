@@ -148,7 +148,7 @@ def approval(lab: Enforced) -> None:
 
 SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     two_workers_down: {"nothing", "data"},
-    member_down: {"nothing", "quorum"},
+    member_down: {"nothing", "data", "quorum"},
     lost_quorum: {"nothing"},
     timeout_in_the_lease: {"nothing"},
     on_hold: {"nothing"},
