@@ -18,6 +18,7 @@ from tests.support.hooks.argo import AFTER, BEFORE, Call
 from tests.support.plan.live import Live
 from tests.support.probes.served import ProbingWithHooks
 from tests.support.rollouts.harness import CP
+from tests.support.rollouts.replacing import replace_machine
 from tests.support.status.world import parameters, reader
 from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, Pool, diskless
 from tests.support.storage.linstor_api import KEPT, WIPED, LinstorApi, run_step
@@ -150,6 +151,23 @@ def test_last_copy_alone_keeps_the_data_if_the_check_wrongly_passes(api):
     lab.checks = {}
     lab.roll().succeeded()
     assert lab.fewest_copies == 1
+
+
+@pytest.mark.parametrize("has_disks", [True, False])
+def test_named_machine_that_is_up_to_date_gets_the_steps_and_the_check(api, has_disks):
+    lab = OnLinstor(api)
+    lab.successors_have_disks = has_disks
+    run = replace_machine(lab, "w-2", 3600, **ENTRY)
+    assert (lab.removed, run.exit) == (["w-2"], 0 if has_disks else 3)
+    assert not has_disks or {len(api.linstor.copies(name)) for name in api.linstor.volumes} == {2}
+
+
+def test_named_machine_keeps_its_last_copy_if_the_check_wrongly_passes(api):
+    lab = OnLinstor(api)
+    lab.checks = {}
+    api.linstor.volume("single", "w-2")
+    replace_machine(lab, "w-2", 300, repairMachines="w-2", **ENTRY)
+    assert (lab.removed, bool(lab.runs[-1].logged("last-copy"))) == ([], True)
 
 
 def test_successor_without_its_pool_stops_the_rollout(api):
