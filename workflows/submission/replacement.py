@@ -7,7 +7,7 @@ what could never work. The run decides whether and when the machine may go.
 from dataclasses import dataclass, replace
 
 from guards.core.checkpoint import with_history
-from guards.core.gate.conditions.named_machine import describe_successor, replace_refusals
+from guards.core.gate.conditions.named_machine import describe_successor, replace_refusals, replacements_in_the_way
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.advance import build_poll
@@ -102,5 +102,7 @@ def _describe(poll: Poll, machine: Machine) -> tuple[str, ...]:
     ]
     if machine.name in poll.parameters.repair_machines:
         lines.append("With --machine you declare that its data exists elsewhere. Otherwise that data is lost.")
+        if not is_available(machine) and (records := replacements_in_the_way(poll, machine)):
+            lines.append(f"If it stays down, it goes although {records[0]} is open, and even if checks fail.")
     lines.append("This command deletes it once the run's checks and hooks have passed, so keep it running until then.")
     return tuple(lines)

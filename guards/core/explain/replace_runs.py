@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step, would_get_permit
 from guards.core.gate import commands
-from guards.core.gate.conditions.named_machine import replace_refusals
+from guards.core.gate.conditions.named_machine import replace_refusals, replacements_in_the_way
 from guards.core.gate.machines.etcd_evidence import runs_talos
 from guards.core.gate.machines.named import named_pool, note_named_machine
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
@@ -42,10 +42,13 @@ def removal_remedies(poll: Poll, machine: Machine, by_hand: Remedy, *, active: b
 def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     """Return the poll of a `--replace` run that would get its go-ahead, with `--machine` only if it needs that.
 
-    It does while a check fails, which may not pass again before the machine has a successor.
+    A failing check holds the machine, unless that word lets it pass another open replacement.
     """
     with_word = (machine.name,)
-    for vouched_for in (with_word,) if _has_failing_check(poll, machine) else ((), with_word):
+    is_check_failing = _has_failing_check(poll, machine)
+    if is_check_failing and not replacements_in_the_way(poll, machine):
+        return None
+    for vouched_for in (with_word,) if is_check_failing else ((), with_word):
         run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
         run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
         pool = named_pool(run_poll)

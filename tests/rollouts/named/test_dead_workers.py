@@ -65,15 +65,14 @@ def test_second_check_alone_keeps_a_last_copy(monkeypatch) -> None:
     assert (run.exit, lab.grants, "named:" in run.sentence) == (1, [], True)
 
 
-def test_failing_check_holds_a_dead_worker_until_the_word_defers_it_to_the_successor() -> None:
+@pytest.mark.parametrize("name", ["w-2", "cp-2"])
+def test_failing_check_holds_a_dead_machine_despite_the_word(name: str) -> None:
     lab = Lab()
-    lab.check(lambda: lab.is_ready("w-4") and lab.seconds > lab.removed_at("w-2") + 100)
-    lab.break_node("w-2")
-    held = replace_machine(lab, "w-2", HOUR)
+    lab.check(lambda: False)
+    lab.break_node(name)
+    held = replace_machine(lab, name, HOUR, repairMachines=name)
     held.refused("check")
-    assert (lab.grants, "--replace w-2 --machine w-2" in held.sentence) == ([], True)
-    assert replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit == 0
-    assert lab.seconds > lab.removed_at("w-2") + 100
+    assert (lab.grants, "delete-a-machine-by-hand" in held.sentence) == ([], True)
 
 
 @pytest.mark.parametrize("provision", [100, 1000], ids=["awaits its check", "awaits its host"])
@@ -114,7 +113,6 @@ def test_no_other_machine_is_remediated() -> None:
 @pytest.mark.parametrize("event", [faults.cut_power, faults.delete])
 def test_word_lapses_if_another_machine_is_lost_while_the_run_is_queued(event) -> None:
     lab = Lab()
-    lab.check(lambda: is_whole(lab))
     lab.break_node("w-2")
     attend(lab, "w-2")
     run = lab.start(replaceMachine="w-2", repairMachines="w-2")

@@ -2,8 +2,10 @@
 
 import pytest
 
+from guards.simulator import faults
 from tests.rollouts.unattended.installation import PASS
-from tests.rollouts.unattended.recipes import settle, start
+from tests.rollouts.unattended.recipes import add_check, settle, start
+from tests.rollouts.unattended.test_named_pools import preview
 from tests.support.rollouts.lab import HOUR
 from tests.support.simulator import strict
 
@@ -70,3 +72,15 @@ def test_scale_down_that_a_run_of_another_pool_has_left_stays_held(install):
     site.push("cp")
     site.live(HOUR)
     assert [name for name in site.removed if name.startswith("x")] == []
+
+
+@pytest.mark.parametrize("is_open", [True, False])
+def test_command_says_if_the_word_passes_failing_checks(install, is_open):
+    site = install("continue", workers={"w": 3})
+    if is_open:
+        add_check(site, lambda: not site.removed)
+        start(site, "w")
+    faults.cut_power(site, "w-3")
+    site.live(PASS)
+    text = preview(site, "--replace", "w-3", "--machine", "w-3", "--dry-run", "server")
+    assert ("will be deleted" in text, "even if checks fail" in text) == (True, is_open), text

@@ -26,8 +26,10 @@ from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.hooks import find_machine
+from guards.core.gate.replacements.records import other_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, is_state_unknown
+from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.core.wording import join_machine_names, join_truncated
 from guards.parameters import Scope
@@ -188,6 +190,12 @@ def _changed_since_submission(poll: Poll, named: Machine) -> list[Machine]:
         if machine is not named and any(time > submitted_at for time in times if time):
             changed.append(machine)
     return changed
+
+
+def replacements_in_the_way(poll: Poll, machine: Machine) -> list[Replacement]:
+    """Return the begun replacements that may wait for this worker's copies, and that `--machine` lets it pass."""
+    records = other_replacements(poll, [machine]) if machine.scope is Scope.WORKERS else []
+    return [record for record in records if record.removal_started_at and record.successor_name != machine.name]
 
 
 def give_up_remedy(poll: Poll, machine: Machine) -> Remedy:

@@ -7,7 +7,8 @@ A check may fail because of the very machine that is to be removed, and waiting 
 exceptions:
 
 - In a *retry*, the operator has named a successor that is to be replaced again. The failing checks of its pool are
-  deferred to the next successor. So are all that fail for a dead machine that both `--replace` and `--machine` name.
+  deferred to the next successor. So are all that fail for a dead worker that both `--replace` and `--machine` name,
+  but only beside another open replacement, for which no check could pass without that worker.
 - A machine is *broken* if its Node has been down for `repairAfter`. It may skip a failing check that has
   `skipForRepair`, unless `reasons_not_to_skip` objects or another replacement is under way.
 """
@@ -17,7 +18,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate import commands
-from guards.core.gate.conditions.named_machine import give_up_remedy
+from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.named import is_given_up
@@ -64,7 +65,7 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
     """Return the checks that are left to the successor, because the machine that goes may be why they fail."""
-    if is_given_up(poll, removal):
+    if is_given_up(poll, removal) and replacements_in_the_way(poll, removal.machines[0]):
         return list(decode_checks(poll.parameters.checks))
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
@@ -166,7 +167,10 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
     if poll.parameters.replace_machine:
-        return commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
+        by_hand = f"if the check cannot pass without {machine.name}, see docs/repair.md#delete-a-machine-by-hand"
+        may_pass = bool(replacements_in_the_way(poll, machine))
+        way_out = give_up_remedy(poll, machine) if may_pass else Remedy(by_hand, loss=commands.removal_risk(machine))
+        return commands.repair_remedy(poll, machine), way_out
     if any(record.successor_name == machine.name for record in open_replacements(poll)):
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"

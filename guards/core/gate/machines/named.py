@@ -97,9 +97,10 @@ def has_unused_go_ahead(poll: Poll) -> bool:
 
 
 def is_given_up(poll: Poll, removal: Removal) -> bool:
-    """Return whether the removal takes the named machine, which is dead, and whose data is said to exist elsewhere."""
+    """Return whether the removal takes the named worker, which is dead, and whose data is said to exist elsewhere."""
     is_vouched_for = removal.permit.name in poll.parameters.repair_machines
-    return bool(removal.permit.go_ahead_of) and is_vouched_for and removal.loss is Loss.BROKEN
+    is_worker = all(machine.scope is Scope.WORKERS for machine in removal.machines)
+    return bool(removal.permit.go_ahead_of) and is_worker and is_vouched_for and removal.loss is Loss.BROKEN
 
 
 def is_on_delete(pool: Pool) -> bool:
