@@ -240,6 +240,19 @@ def _read_live_settings(api: ManagementCluster, cluster: str, workflow_namespace
     return run_parameters
 
 
+def require_no_gate(api: ManagementCluster, parameters: Parameters, workflow_namespace: str) -> None:
+    """Raise GuardError if a cluster whose settings have no gate has one, so that its real checks are unknown."""
+    namespace, name = parameters.cluster_namespace, parameters.cluster_name
+    with suppress(Forbidden):  # an installation without a gate grants no access to RolloutPermits
+        if _exists(api, ROLLOUT_PERMIT, namespace, permit_name(name)):
+            raise GuardError(
+                f"Cluster {namespace}/{name} has a RolloutPermit, but its checks are unknown: the WorkflowTemplate in "
+                f"namespace {workflow_namespace} does not enforce it. Next: pass workflow_namespace, or list the "
+                "cluster in rollout.yaml and run capi-rollout install",
+                Exit.CONTRACT,
+            )
+
+
 def _read_recorded_settings(recording: Recording, cluster: str | None) -> dict[str, str]:
     """Return a recorded cluster's run parameters: those of its WorkflowTemplate, or else inferred defaults."""
     namespace, name = sources.find_cluster(recording, cluster)

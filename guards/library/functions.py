@@ -24,7 +24,7 @@ from guards.kube.errors import Unreachable
 from guards.kube.lease.lock import LeaseLock
 from guards.kube.ports import Clock, ManagementCluster
 from guards.library.arguments import RunParameters, ScopeName, Unchecked
-from guards.library.cluster import Cluster, as_guard_errors, build_observer
+from guards.library.cluster import Cluster, as_guard_errors, build_observer, require_no_gate
 from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
 from guards.parameters import Parameters, format_parameters
@@ -170,6 +170,8 @@ def _open_checks(cluster: Cluster, reader: _Reader) -> "CheckReader | None":
     parameters = reader.observer.parameters
     checks = decode_checks(parameters.checks)
     if not checks:
+        if cluster._live and not parameters.enforce:
+            require_no_gate(reader.api, parameters, cluster._live.run_namespace)
         return None
     if cluster._live is None:
         names = join_truncated(f"check {check}" for check in checks)

@@ -258,6 +258,11 @@ def test_missing_settings_of_a_large_fleet_are_not_taken_for_a_cluster_without_c
     assert_fails_at_once(lab, lambda: guards.Cluster.connect("default/homelab"), "ConfigMap", code=Exit.CONTRACT)
 
 
+def test_gated_cluster_that_the_template_does_not_list_is_not_taken_for_one_without_checks(lab: Lab) -> None:
+    lab.install(ROOK, name="another")
+    assert_fails_at_once(lab, lambda: lab.wait("5m"), "RolloutPermit", "rollout.yaml", code=Exit.CONTRACT)
+
+
 def test_recording_whose_settings_have_a_check_is_never_settled(lab: Lab) -> None:
     objects = Recording("talos", "v1beta2").objects
     (recorded,) = (each["metadata"] for each in objects if each["kind"] == "Cluster")
