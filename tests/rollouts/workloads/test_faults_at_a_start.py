@@ -55,3 +55,17 @@ def test_early_revert_finishes_once_a_pod_that_never_starts_has_had_its_time(ord
     assert (lab.removed, baseline(lab).get("releasedMachines")) == (WORKERS, None)
     lab.rerun(stuckAfter="6m").succeeded()
     assert sorted(lab.removed[3:]) == ["w-4", "w-5", "w-6"]
+
+
+def test_commit_releases_nothing_because_the_workloads_were_unreadable_for_a_moment():
+    lab = Stack("cp", "w", workers={"w": 3, "x": 1})
+    app = add_app(lab)
+    lab.run(until=lambda: "w-2" in lab.removed)
+    lab.stop_run()
+    lab.advance(15 * MINUTE)
+    lab.on_removal("cp-4", app.crash)
+    lab.readable = False
+    lab.after(40, setattr, lab, "readable", True)
+    lab.change(lab.commit, "cp", seconds=8 * MINUTE)
+    lab.rerun(4 * MINUTE)
+    lab.assert_held([*CONTROL_PLANE, "w-1", "w-2", "cp-4"], "shop/app")

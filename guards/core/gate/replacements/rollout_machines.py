@@ -28,7 +28,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
 from guards.core.wording import join_truncated
-from guards.core.workloads import ClusterBaseline
+from guards.core.workloads import ClusterBaseline, ComparisonReading
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy
 
@@ -93,7 +93,14 @@ def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:
         return True
     excused = [record.workload_baseline for record in starting]
     readings = poll.snapshot.workload_readings.comparisons.items()
-    return not all(reading.is_passing or comparison.baseline in excused for comparison, reading in readings)
+    return any(_shows_failure(poll, reading) for comparison, reading in readings if comparison.baseline not in excused)
+
+
+def _shows_failure(poll: Poll, reading: ComparisonReading) -> bool:
+    """A failed read counts only once it lasts. Otherwise a restarting API server would release healthy machines."""
+    if reading.error:
+        return poll.now - reading.same_result_since >= poll.parameters.stuck_after
+    return bool(reading.regressions)
 
 
 def is_starting(poll: Poll, record: Replacement) -> bool:
