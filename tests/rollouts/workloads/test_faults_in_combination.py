@@ -164,3 +164,17 @@ def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
     lab.skip_as_advised()
     lab.rerun(until=lambda: "cp-3" in lab.removed)
     lab.rerun().succeeded()
+
+
+def test_what_was_accepted_for_one_pool_does_not_cover_a_later_commit_to_another():
+    lab = Stack("w", workers={"w": 1})
+    lab.apps.fail_test("dns", everywhere)
+    lab.run(4 * MINUTE)
+    lab.skip_as_advised()
+    lab.rerun(until=lambda: "w-1" in lab.removed)
+    lab.stop_run()
+    lab.advance(30 * MINUTE)
+    lab.commit("cp")
+    lab.advance(5)
+    lab.run(6 * MINUTE)
+    lab.assert_held(["w-1"], "dns")

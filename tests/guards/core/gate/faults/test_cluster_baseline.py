@@ -297,6 +297,14 @@ def test_acceptance_lasts_while_nothing_changes(machines):
     assert rollout_baseline(during(accepted, cp=machines, w=machines)).accepted_names == (WEB,)
 
 
+@pytest.mark.parametrize(("awaited", "kept"), [("", ()), ("an upgrade is pending", (WEB,))])
+def test_acceptance_covers_a_pool_that_is_outdated_later_only_if_its_upgrade_was_pending(awaited, kept):
+    snapshot = during(cp=OLD, w=NEW).snapshot
+    pools = [replace(pool, pending_upgrade_message=awaited if pool.name == "w" else "") for pool in snapshot.pools]
+    accepted = with_accepted(replace(snapshot, pools=tuple(pools)), owing())
+    assert rollout_baseline(during(accepted, cp=NEW, w=OLD)).accepted_names == kept
+
+
 def test_acceptance_for_an_earlier_spec_does_not_cancel_a_later_one():
     earlier = owing(accepted_names=(DB,), accepted_generations={"control-plane": 0})
     assert rollout_baseline(during(with_accepted(during().snapshot, earlier))).accepted_names == (WEB,)
