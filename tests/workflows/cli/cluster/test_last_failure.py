@@ -112,7 +112,8 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
     assert "kubectl delete" not in text
     assert any(cause in each["what"] for each in lab.document("plan")["insights"])
     lab.person.change_pool_spec(FIRST, config="3")
-    assert cause not in lab.cli("explain").stdout
+    assert cause not in lab.cli("explain").stdout.replace(f"At that time: {cause}", "")  # that line is only history
+    assert not any(cause in each["what"] for each in lab.document("plan")["insights"])
 
 
 def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(lab: Enforced) -> None:
