@@ -82,7 +82,8 @@ class WithADaemonSet(WithAPhone, WithWorkloads):
 def assert_advice(texts, *, is_automatic):
     for text in texts:
         assert (PROMISE in text, DENIAL in text) == (is_automatic, not is_automatic), text
-        assert ("capi-rollout submit" in text) != is_automatic, text
+        rollouts = [line for line in text.splitlines() if "capi-rollout submit" in line and "--replace" not in line]
+        assert bool(rollouts) != is_automatic, text
 
 
 def good_rollout(site):
