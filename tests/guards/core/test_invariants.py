@@ -26,6 +26,7 @@ from tests.support.gate.polls import (
     permit,
     record,
     sets,
+    with_gate,
     with_machine,
     with_snapshot,
 )
@@ -89,6 +90,24 @@ def go_ahead(name: str) -> Permit:
 )
 def test_named_machine_alone_gets_a_go_ahead_which_counts_like_a_permit(new, named, state, expected) -> None:
     assert violated(new, replaceMachine=named, **state) == expected
+
+
+@pytest.mark.parametrize(
+    ("workers", "listed", "word", "is_refused"),
+    [
+        ("new new+broken new", "w-2", "", True),
+        ("new new+broken new", "w-2", "w-1", True),
+        ("new new+broken new", "w-2", "w-2", False),
+        ("new new+broken new", "w-1", "", False),
+        ("new new new", "w-2", "", False),
+        ("new+broken new new", "w-2", "", False),
+    ],
+)
+def test_named_worker_that_is_down_with_a_last_copy_needs_the_word(workers, listed, word, is_refused) -> None:
+    poll = make_poll(w=workers, replaceMachine="w-2", repairMachines=word)
+    gate = poll.snapshot.gate
+    poll = with_gate(poll, replace(gate, records=replace(gate.records, last_copy_names=frozenset({listed}))))
+    assert ("named" in violated_invariants(poll, go_ahead("w-2"))) is is_refused
 
 
 def test_target_of_a_permit_must_belong_to_a_pool() -> None:

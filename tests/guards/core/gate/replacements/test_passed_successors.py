@@ -14,6 +14,7 @@ from guards.core.gate.replacements.baselines import (
 )
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.records import current_records
+from guards.core.permits import MACHINE, Permit
 from guards.core.replacements import ReplacementRecords
 from guards.core.workloads import WorkloadReadings
 from tests.guards.core.gate.replacements.test_workload_rules import (
@@ -165,6 +166,14 @@ def test_second_check_lets_an_automatic_run_take_only_an_open_successor_while_a_
     baseline = replace(gate.records.cluster_baseline, owed_names=("Deployment shop/web",))
     poll = with_gate(poll, replace(gate, records=replace(gate.records, cluster_baseline=baseline)))
     assert violated_invariants(poll, permit("w-old", 0)) == expected
+
+
+def test_second_check_gives_a_released_worker_no_go_ahead_while_a_workload_is_owed():
+    poll = released(watching(passed=[], replaceMachine="w-1"), "w-1", "w-2")
+    gate = poll.snapshot.gate
+    baseline = replace(gate.records.cluster_baseline, owed_names=("Deployment shop/web",))
+    poll = with_gate(poll, replace(gate, records=replace(gate.records, cluster_baseline=baseline)))
+    assert violated_invariants(poll, Permit(MACHINE, "w-1", "uid-w-1", go_ahead_of="run-1")) == {"replacement"}
 
 
 def test_second_check_allows_a_machine_that_is_down_beside_a_broken_successor():
