@@ -104,5 +104,7 @@ def _describe(poll: Poll, machine: Machine) -> tuple[str, ...]:
         lines.append("With --machine you declare that its data exists elsewhere. Otherwise that data is lost.")
         if not is_available(machine) and (records := replacements_in_the_way(poll, machine)):
             lines.append(f"If it stays down, it goes although {records[0]} is open, and even if checks fail.")
+        elif not is_available(machine):
+            lines.append("If it stays down, it goes even if checks with skipForRepair fail.")
     lines.append("This command deletes it once the run's checks and hooks have passed, so keep it running until then.")
     return tuple(lines)

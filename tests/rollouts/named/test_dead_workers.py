@@ -75,6 +75,36 @@ def test_failing_check_holds_a_dead_machine_despite_the_word(name: str) -> None:
     assert (lab.grants, "delete-a-machine-by-hand" in held.sentence) == ([], True)
 
 
+def dead_worker_fails_a_check_for_repairs() -> Lab:
+    lab = Lab()
+    lab.check(lambda: is_whole(lab), skip_for_repair=True)
+    lab.break_node("w-2")
+    lab.advance(HOUR)
+    return lab
+
+
+def test_word_skips_a_check_that_allows_repairs() -> None:
+    lab = dead_worker_fails_a_check_for_repairs()
+    held = replace_machine(lab, "w-2", HOUR)
+    held.refused("check")
+    assert (lab.grants, "--replace w-2 --machine w-2" in held.sentence) == ([], True)
+    assert (replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit, lab.removed) == (0, ["w-2"])
+
+
+def test_word_skips_no_check_while_another_machine_is_down() -> None:
+    lab = dead_worker_fails_a_check_for_repairs()
+    lab.break_node("w-3")
+    lab.advance(HOUR)
+    assert (replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit, lab.grants) == (3, [])
+
+
+def test_word_skips_no_check_for_a_healthy_machine() -> None:
+    lab = Lab()
+    lab.check(lambda: False, skip_for_repair=True)
+    run = replace_machine(lab, "w-2", HOUR, repairMachines="w-2", workersTimeout="30m")
+    assert (run.exit != 0, lab.grants) == (True, [])
+
+
 @pytest.mark.parametrize("provision", [100, 1000], ids=["awaits its check", "awaits its host"])
 def test_word_takes_a_worker_whose_health_check_is_held_beside_an_open_replacement(provision: int) -> None:
     lab = Hooked("w")

@@ -198,7 +198,8 @@ class HealthCheck(ConfigSection):
     skip_for_repair: bool = False
     """Let a broken machine be replaced even if this check fails.
 
-    The check must have passed until that machine broke, and all other machines must be available.
+    All other machines must be available. The check must have passed until that machine broke, unless both
+    `--replace` and `--machine` name it.
     """
 
     @model_validator(mode="after")

@@ -157,18 +157,20 @@ def _wait_unless_skippable(poll: Poll, check: Check, wait: Wait, machines: Colle
     if reasons:
         distinct_reasons = "; ".join(dict.fromkeys(reasons))
         reason = f"it is broken, but {wait.reason}, and {distinct_reasons}"
-        remedies = _broken_machine_remedies(poll, next(iter(machines)))
+        remedies = _broken_machine_remedies(poll, check, next(iter(machines)))
         yield replace(wait, reason=reason, remedies=remedies, urgent=True)
 
 
-def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
+def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tuple[Remedy, ...]:
     """Return the remedies for a broken machine that a failing check holds.
 
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
     if poll.parameters.replace_machine:
         by_hand = f"if the check cannot pass without {machine.name}, see docs/repair.md#delete-a-machine-by-hand"
-        may_pass = bool(replacements_in_the_way(poll, machine))
+        may_skip = check.skip_for_repair and not any(describe_other_outages(poll, machine))
+        lacks_word = machine.name not in poll.parameters.repair_machines
+        may_pass = lacks_word and (may_skip or replacements_in_the_way(poll, machine))
         way_out = give_up_remedy(poll, machine) if may_pass else Remedy(by_hand, loss=commands.removal_risk(machine))
         return commands.repair_remedy(poll, machine), way_out
     if any(record.successor_name == machine.name for record in open_replacements(poll)):
@@ -185,17 +187,25 @@ def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[s
 
     Suppose that Ceph passes until w-1 dies at 10:00, and fails from then on. Replacing w-1 is the cure, so the check
     may be skipped. If Ceph has been failing since 09:00, something else is wrong, and wiping w-1 could lose data.
+
+    A run with `--replace` starts after the failure. The user's word that the data exists elsewhere stands in for what
+    that run could not see.
     """
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
+    if not (broken.name == poll.parameters.replace_machine and broken.name in poll.parameters.repair_machines):
+        yield from _doubts_about_the_cause(poll, check, broken)
+    yield from describe_other_outages(poll, broken)
 
+
+def _doubts_about_the_cause(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
+    """Yield why the check may have been failing before the machine broke."""
     passed_until = _last_pass_at_failure(poll, check, broken)
     stable_for = timedelta(seconds=check.stable_seconds)
     if passed_until is None:
         yield f"this run did not see the check passing at the time when {broken.name} failed"
     elif any(passed_until < gone_at + stable_for for gone_at in _predecessor_wipe_times(poll, broken)):
         yield f"the check did not pass for stableFor after the wipe or update that led to {broken.name}"
-    yield from describe_other_outages(poll, broken)
 
 
 def _last_pass_at_failure(poll: Poll, check: Check, broken: Machine) -> datetime | None:
