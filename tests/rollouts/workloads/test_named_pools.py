@@ -39,3 +39,12 @@ def test_a_revert_takes_no_healthy_machine_while_the_broken_one_is_in_a_pool_tha
     run.refused("new-run")
     assert lab.reverted == []
     assert (lab.run(pools="x").exit, lab.reverted) == (0, ["x-3"])
+
+
+def test_a_run_of_the_control_plane_between_two_pools_forgets_no_workload():
+    lab, app = after_the_first_pool()
+    assert lab.run(scope="control-plane").exit == 0
+    app.crash()
+    lab.advance(10 * MINUTE)
+    lab.run(5 * MINUTE, pools="x")
+    lab.assert_held(["w-1"], "shop/app")
