@@ -209,7 +209,7 @@ def waiting_work_notice(
         reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
 
     text = "; ".join(filter(None, (reason, _summarize_work(poll, replacement_texts))))
-    remedies = _suggest_remedies(poll, next_run, is_stopped=is_stopped)
+    remedies = _suggest_remedies(poll, record, next_run, is_stopped=is_stopped)
     if workload_problems:
         remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
     elif awaits_turn:
@@ -270,6 +270,7 @@ def _predict_next_run(poll: Poll, lease_state: LeaseState, pools: tuple[str, ...
         "acknowledge": needs_acknowledgement,
         "repair": False,
         "repair_machines": (),
+        "replace_machine": "",
     }
     next_poll = replace(
         poll, parameters=poll.parameters.with_scope(scope_for_next_run(poll), pools).model_copy(update=arguments)
@@ -319,7 +320,7 @@ def _summarize_work(poll: Poll, replacement_texts: list[str]) -> str:
     return "; ".join(filter(None, details))
 
 
-def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped: bool) -> tuple[Remedy, ...]:
+def _suggest_remedies(poll: Poll, record: RequestRecord, next_run: _NextRun, *, is_stopped: bool) -> tuple[Remedy, ...]:
     explain_remedy = commands.explain_remedy(poll)
     if is_stopped and (repairs := offered_repair_runs(poll)):  # an ordinary run would roll out what the stop holds
         offered = collect_remedies(next_run.findings)
@@ -332,5 +333,12 @@ def _suggest_remedies(poll: Poll, next_run: _NextRun, *, is_stopped: bool) -> tu
         remedies.append(safe_remedy(FINISH_MACHINE_TEXT, commands.cli(poll, "stop", "--after-machine")))
     # Do not suggest acknowledging a failure while a machine is down: the cause may be a bad commit, not a slow host.
     if are_all_available(poll) or not next_run.needs_acknowledgement:
-        remedies.append(new_run_remedy(commands.submit(next_run.poll)))
+        remedies.append(new_run_remedy(commands.submit(next_run.poll), text=_describe_wider_run(poll, record)))
     return (*remedies, explain_remedy)
+
+
+def _describe_wider_run(poll: Poll, record: RequestRecord) -> str:
+    """Return the text for an ordinary run that could be mistaken for a repeat of a failed repair or `--replace`."""
+    has_repair_failed = record.request is not None and record.request.is_repair and record.run_ending is Ending.FAILED
+    is_wider = has_repair_failed and any(machine.outdated_reasons for machine in poll.snapshot.machines)
+    return "to roll out the pending change, which also replaces healthy machines, start a run" if is_wider else ""

@@ -84,3 +84,17 @@ def test_command_says_if_the_word_passes_failing_checks(install, is_open):
     site.live(PASS)
     text = preview(site, "--replace", "w-3", "--machine", "w-3", "--dry-run", "server")
     assert ("will be deleted" in text, "even if checks fail" in text) == (True, is_open), text
+
+
+def test_backstop_does_not_pass_off_a_rollout_as_the_retry_of_a_failed_replacement(install, capsys):
+    site = install("continue")
+    site.push("w")
+    site.submit(replaceMachine="w-2")
+    site.person.deletes = False
+    assert settle(site).exit == 3
+    count = len(site.messages)
+    site.live(3 * PASS)
+    assert site.messages[count:] == []
+    advice = [line for line in capsys.readouterr().out.splitlines() if "--scope workers" in line]
+    assert advice
+    assert all("to roll out the pending change" in line for line in advice)
