@@ -217,7 +217,11 @@ def _read_run_arguments(texts: Mapping[str, str]) -> dict[str, str]:
     for spec in USER_PARAMETER_SPECS:
         if value := texts.get(spec.name):
             arguments.setdefault(spec.name, value)
-    read_parameters(arguments)  # called only to validate them
+    pools = read_parameters(arguments).pools  # this validates all arguments
+    if "pools" in arguments:
+        if not pools:
+            raise BadInput("pools has no name. Next: name a pool, or skip this step with `when`")
+        arguments["pools"] = ",".join(pools)
     return arguments
 
 

@@ -72,7 +72,7 @@ def rollout(
         site: The configuration, or the path of its file. It must list `submitter` under `serviceAccounts`.
         cluster: A cluster of the config file, as `NAME` or `NAMESPACE/NAME`, or an Argo expression that gives one.
         parameters: As for `submit`, without `replaceMachine`. A value can be an Argo expression; an empty one keeps
-            the default.
+            the default, except that `pools` without a name fails the step.
         name: The name of the step. Default: the cluster's, or `rollout` for an expression.
         options: Further arguments of Hera's `Step` or `Task`, such as `when`, `depends` or `with_items`.
 
@@ -251,7 +251,10 @@ def _run_arguments(parameters: RunParameters | None) -> dict[str, str]:
     literal_values = {name: text for name, text in parameter_texts.items() if text and not _is_expression(text)}
     # This raises BadInput for an invalid value. The parser also requires a cluster, so pass a placeholder.
     literals = read_parameters({"clusterName": "any", **literal_values})
-    if "pools" in parameter_texts and not (literals.pools or _is_expression(parameter_texts["pools"])):
+    if _is_expression(parameter_texts.get("pools", "")):
+        # The comma lets the pod tell an expression that has given no name from an input that was left out.
+        return parameter_texts | {"pools": f"{parameter_texts['pools']},"}
+    if "pools" in parameter_texts and not literals.pools:
         raise RunError("pools has no name. Next: name a pool, or leave it out to roll out all")
     return parameter_texts
 

@@ -392,3 +392,14 @@ def test_step_passes_its_pools_to_the_run() -> None:
 def test_pools_without_a_name_do_not_stand_for_every_pool(pools: str) -> None:
     with workflow(), Steps(name="all"), pytest.raises(RunError, match="pools has no name"):
         rollout(FLEET, "staging", {"pools": pools})
+
+
+def test_expression_that_gives_no_pool_fails_the_step() -> None:
+    with workflow() as built, Steps(name="all"):
+        rollout(FLEET, "staging", {"pools": "{{item}}"}, with_items=["gpu", ""])
+    ((call,),) = part(built.to_dict(), "all")["steps"]
+    named, empty = (INPUTS | {"pools": arguments(call)["pools"].replace("{{item}}", item)} for item in ("gpu", ""))
+    assert read_submit_parameters(named).arguments["pools"] == "gpu"
+    assert "pools" not in read_submit_parameters(INPUTS | {"pools": ""}).arguments  # the input's default
+    with pytest.raises(BadInput, match="pools has no name"):
+        read_submit_parameters(empty)
