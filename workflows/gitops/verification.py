@@ -136,7 +136,7 @@ def verify_folder(folder: str, options: VerifyOptions | None = None) -> VerifyRe
         excluded_file_count=len(files.excluded_paths),
         omitted_finding_count=len(set(findings)) - len(set(selected_findings)),
         unverified_paths=tuple(sorted(options.selected_paths - known_paths)),
-        skipped_check_messages=tuple(summarize_unchecked(tree.skipped_check_findings)),
+        skipped_check_messages=(*summarize_unchecked(tree.skipped_check_findings), *exported.describe_uncompared(tree)),
         base_revision=comparison.base_revision,
     )
 

@@ -10,14 +10,15 @@ if a Python program has changed the config.
 
 import os
 from collections.abc import Collection, Iterator
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
+from guards.core.wording import join_truncated
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.exporter.checksums import Pools, compute_checksums, group_by_pool, read_checksums
 from workflows.exporter.pool_files import build_pool_files, describe_difference
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
-from workflows.gitops.repository.config_files import export_command, find_cluster_entries, is_generated
+from workflows.gitops.repository.config_files import CONFIG_FILE, export_command, find_cluster_entries, is_generated
 from workflows.gitops.rules.config_file import load_config
 from workflows.gitops.tree import Tree
 from workflows.site import Site
@@ -59,6 +60,18 @@ def check_exports(tree: Tree, unexported_configs: Collection[str] | None) -> Ite
         hint = "; export with your Python program" if is_from_program else ""
         yield from _check_pools(tree, path, files, hint, may_be_intended=may_be_intended)
         yield from _check_image(tree, path, site, is_from_program=is_from_program)
+
+
+def describe_uncompared(tree: Tree) -> list[str]:
+    """Return a note if the tree has exported pools, and no config file in a folder above them."""
+    config_folders = {Path(path).absolute().parent for path in tree.paths if os.path.basename(path) == CONFIG_FILE}
+    paths = {item.file_path for item in tree.raw_objects if item.is_pool}
+    paths = {path for path in paths if config_folders.isdisjoint(Path(path).absolute().parents)}
+    folders = sorted({os.path.dirname(path) or "." for path in paths if _is_comparable(tree, path)})
+    if not folders:
+        return []
+    subject = f"the exported pools in {join_truncated(folders)}"
+    return [f"{subject} were not compared with {CONFIG_FILE}; verify the folder that has that file"]
 
 
 def _check_pools(

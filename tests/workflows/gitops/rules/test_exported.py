@@ -160,3 +160,10 @@ def test_advice_names_a_config_file_in_another_folder() -> None:
     change("metal" / CONFIG, *KUBERNETES)
     follow_advice()
     assert found() == []
+
+
+@pytest.mark.parametrize(("folder", "is_noted"), [("overlay", True), (str(POOLS), True), (".", False)])
+def test_folder_without_the_config_file_says_that_its_pools_were_not_compared(folder: str, is_noted: bool) -> None:
+    change(CONFIG, *KUBERNETES)
+    result = CliRunner().invoke(app, ["verify", folder])
+    assert (result.exit_code == 0, "not compared with rollout.yaml" in result.output) == (is_noted, is_noted)
