@@ -164,3 +164,29 @@ def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
     lab.advance(40)
     replace_machine(lab, "w-2", HOUR, repairMachines="w-2").refused("repair")
     assert lab.removed == []
+
+
+@pytest.mark.parametrize("name", ["w-2", "cp-2"])
+def test_word_for_a_healthy_machine_skips_no_check_that_failed_before_it_died(name: str) -> None:
+    lab = Lab()
+    lab.check(lambda: False, skip_for_repair=True)
+    lab.at(300, lambda: faults.cut_power(lab, name))
+    run = replace_machine(lab, name, HOUR, repairMachines=name)
+    assert lab.removed == []
+    assert f"--replace {name} --machine {name}" in run.sentence
+
+
+def test_word_for_a_healthy_worker_does_not_cover_its_death_during_a_rebuild() -> None:
+    lab = Lab("w")
+    lab.check(lambda: not lab.removed)
+    lab.run(600)
+    lab.stop_run()
+    attend(lab, "w-3")
+    run = lab.start(replaceMachine="w-3", repairMachines="w-3")
+    run.publish("Pending")
+    lab.advance(10)
+    lab.break_node("w-3")
+    run.execute(HOUR)
+    assert lab.removed == ["w-1"]
+    replace_machine(lab, "w-3", 600, repairMachines="w-3")
+    assert lab.removed == ["w-1", "w-3"]

@@ -21,7 +21,7 @@ from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import never_had_a_node
-from guards.core.gate.machines.named import is_given_up
+from guards.core.gate.machines.named import is_given_up, is_vouched_for
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry
 from guards.core.gate.machines.roster import is_in_service, pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
@@ -169,7 +169,7 @@ def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tupl
     if poll.parameters.replace_machine:
         by_hand = f"if the check cannot pass without {machine.name}, see docs/repair.md#delete-a-machine-by-hand"
         may_skip = check.skip_for_repair and not any(describe_other_outages(poll, machine))
-        lacks_word = machine.name not in poll.parameters.repair_machines
+        lacks_word = not is_vouched_for(poll, machine)
         may_pass = lacks_word and (may_skip or replacements_in_the_way(poll, machine))
         way_out = give_up_remedy(poll, machine) if may_pass else Remedy(by_hand, loss=commands.removal_risk(machine))
         return commands.repair_remedy(poll, machine), way_out
@@ -193,7 +193,7 @@ def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[s
     """
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
-    if not (broken.name == poll.parameters.replace_machine and broken.name in poll.parameters.repair_machines):
+    if not is_vouched_for(poll, broken):
         yield from _doubts_about_the_cause(poll, check, broken)
     yield from describe_other_outages(poll, broken)
 

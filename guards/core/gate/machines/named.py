@@ -98,9 +98,16 @@ def has_unused_go_ahead(poll: Poll) -> bool:
 
 def is_given_up(poll: Poll, removal: Removal) -> bool:
     """Return whether the removal takes the named worker, which is dead, and whose data is said to exist elsewhere."""
-    is_vouched_for = removal.permit.name in poll.parameters.repair_machines
-    is_worker = all(machine.scope is Scope.WORKERS for machine in removal.machines)
-    return bool(removal.permit.go_ahead_of) and is_worker and is_vouched_for and removal.loss is Loss.BROKEN
+    has_word = all(machine.scope is Scope.WORKERS and is_vouched_for(poll, machine) for machine in removal.machines)
+    return bool(removal.permit.go_ahead_of) and has_word and removal.loss is Loss.BROKEN
+
+
+def is_vouched_for(poll: Poll, broken: Machine) -> bool:
+    """Return whether `--replace` and `--machine` have named it after it had failed. No earlier word passes a check."""
+    if broken.name != poll.parameters.replace_machine or broken.name not in poll.parameters.repair_machines:
+        return False
+    submitted_at, failed_at = poll.run_state.workflow.submitted_at, broken.ready_since
+    return submitted_at is None or failed_at is None or failed_at <= submitted_at
 
 
 def is_on_delete(pool: Pool) -> bool:
