@@ -6,6 +6,7 @@ from dataclasses import replace
 from guards.core.explain.other_runs import simulate_next_run, stop_run_step, would_get_permit
 from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import replace_refusals, replacements_in_the_way
+from guards.core.gate.conditions.removal_checks import reasons_not_to_skip
 from guards.core.gate.machines.etcd_evidence import runs_talos
 from guards.core.gate.machines.named import named_pool, note_named_machine
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
@@ -13,6 +14,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
+from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy
 
 
@@ -42,13 +44,15 @@ def removal_remedies(poll: Poll, machine: Machine, by_hand: Remedy, *, active: b
 def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     """Return the poll of a `--replace` run that would get its go-ahead, with `--machine` only if it needs that.
 
-    A failing check holds the machine, unless that word lets it pass another open replacement.
+    A failing check holds the machine, unless that word lets it skip the check or pass another open replacement.
     """
     with_word = (machine.name,)
-    is_check_failing = _has_failing_check(poll, machine)
-    if is_check_failing and not replacements_in_the_way(poll, machine):
+    word_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=with_word)
+    failing_checks = _failing_checks(poll, machine)
+    is_held = any(any(reasons_not_to_skip(word_poll, check, machine)) for check in failing_checks)
+    if is_held and not replacements_in_the_way(poll, machine):
         return None
-    for vouched_for in (with_word,) if is_check_failing else ((), with_word):
+    for vouched_for in (with_word,) if failing_checks else ((), with_word):
         run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
         run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
         pool = named_pool(run_poll)
@@ -68,7 +72,7 @@ def _must_ask_etcd(run_poll: Poll, machine: Machine) -> bool:
     return len(peers) >= pool.replicas - 1 and all(map(is_available, peers))
 
 
-def _has_failing_check(poll: Poll, machine: Machine) -> bool:
+def _failing_checks(poll: Poll, machine: Machine) -> list[Check]:
     checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
-    waits = (find_check_wait(poll, check, after=None, occasion="") for check in checks)
-    return any(wait and is_failing_check(wait) for wait in waits)
+    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
+    return [check for check, wait in waits.items() if wait and is_failing_check(wait)]
