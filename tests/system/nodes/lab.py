@@ -131,7 +131,7 @@ class Lab:
         """Install the default safeguards, with this one `storage` entry and these other lines in rollout.yaml."""
         site = {key: value for key, value in nodes.site(self.name).items() if key not in SAFEGUARDS_OFF}
         site["backstop"] = False  # the tests decide when a run starts
-        site["preconditions"] = {"images": False}  # it would contact public registries
+        site["preconditions"] = {"images": False, "nodeTest": False}  # both would contact public registries
         site |= {"image": parse_image_reference(STEP_IMAGE).model_dump(), "bundle": True}
         site |= yaml.safe_load("\n".join((f"storage: [{storage}]", *lines)))
         (self.folder / "rollout.yaml").write_text(yaml.safe_dump(site))
