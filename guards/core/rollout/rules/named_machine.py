@@ -56,7 +56,7 @@ def describe_replacement(poll: Poll) -> str:
     name = poll.parameters.replace_machine
     if successor := describe_successor(poll):
         return f"replaces only {name}; {successor}"
-    return f"only finishes the replacement of {name}"
+    return f"replaces only {name}, whose removal has begun"
 
 
 def describe_replaced(poll: Poll, scope: Scope) -> str:
