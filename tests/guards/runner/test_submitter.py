@@ -153,7 +153,7 @@ def test_no_run_starts_inside_the_mutex_that_it_would_wait_for(pod, mutex: str, 
 
 def test_parameter_that_the_installed_template_would_ignore_starts_no_run(pod) -> None:
     argo = Argo(DONE)
-    argo.template["spec"]["arguments"]["parameters"].pop()
+    argo.template["spec"]["arguments"]["parameters"].remove({"name": "repairMachines"})
     assert (pod(argo, repair="true", repairMachines="a")[0], argo.created) == (Exit.CONTRACT, [])
 
 

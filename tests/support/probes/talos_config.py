@@ -54,9 +54,10 @@ def context(program: Path | None, provider: str = "talos", **spec: Any) -> Probe
 
 
 def evaluated(found: ProbeContext, scope: Scope = Scope.WORKERS) -> list[PreconditionOutcome]:
-    """Return the outcomes, without the warning that the simulator's Kubernetes is newer than most tests' contract."""
+    """Return the outcomes, without the warnings that most tests' contract differs from the simulator's versions."""
     pools = (pool for pool in found.snapshot.pools if pool.scope is scope)
-    return [each for pool in pools for each in check_talos_config(found, pool) if "fine where" not in each.message]
+    outcomes = [each for pool in pools for each in check_talos_config(found, pool)]
+    return [each for each in outcomes if "fine where" not in each.message and "changes from" not in each.message]
 
 
 def script(folder: Path, body: str) -> Path:

@@ -25,8 +25,11 @@ OF_ANY_LAYOUT = {
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
 OF_A_REMOVAL = {"teardown"}
 """A variant only changes lines. test_teardown.py covers this rule."""
-OF_THE_CONFIG_FILE = {"cluster-name", "gate", "safeguard"}
-"""The layouts have none. test_uncovered.py, holding/test_gaps.py and install/test_every_key.py cover these rules."""
+OF_THE_CONFIG_FILE = {"cluster-name", "export", "gate", "safeguard"}
+"""The layouts have none. 
+
+test_uncovered.py, test_exported.py, holding/test_gaps.py and install/test_every_key.py cover these rules.
+"""
 
 
 def twins() -> Iterator[ParameterSet]:

@@ -44,7 +44,7 @@ def written(folder: Path, document: dict[str, Any]) -> Path:
 
 def test_columns_line_up_with_short_names():
     (heading, _), (row, _) = render_table(
-        Frame(600, (ServerSlot("workers", "w-1", "w-2", first_down_at=60, last_transition_at=600),)), 100
+        Frame(600, (ServerSlot("workers", "w-1", "w-2", first_down_at=60, last_transition_at=600),), {}), 100
     )
     assert row.index("w-2") == heading.index("REPLACED BY")
     assert row.index("0:01") == heading.index("DOWN AT")

@@ -300,7 +300,8 @@ def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
 def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_path: Path) -> None:
     before, after, status = CLEAR[case]
     found = of_files(compare(tmp_path, before, after))
-    assert (found.exit, found.unread, found.clusters, statuses(found)) == (0, (), (), dict.fromkeys(after, status))
+    losing = [plan for plan in found.clusters if plan.pools or plan.removals]
+    assert (found.exit, found.unread, losing, statuses(found)) == (0, (), [], dict.fromkeys(after, status))
 
 
 @pytest.mark.parametrize("case", ASSUMED)

@@ -233,7 +233,9 @@ def test_editing_a_mutable_field_of_a_cluster_class_template_rolls_out_all_pools
 @pytest.mark.thorough
 def test_changing_the_spec_of_a_cluster_class_template_is_an_immutable_field_error(tmp_path: Path) -> None:
     for name, old, new in (("config", "v1.13", "v1.12"), ("machines", "sda", "sdb"), ("cp", "v1.13", "v1.12")):
-        (found,) = compared(tmp_path, TREE, changed(f"{name}.yaml", old, new))
+        (found,) = (
+            each for each in compared(tmp_path, TREE, changed(f"{name}.yaml", old, new)) if each.severity == "error"
+        )
         assert (found.rule, found.place.path) == ("immutable", f"{tmp_path}/{name}.yaml")
     labels = changed("cp.yaml", "  template:\n", "  template:\n    metadata: {labels: {a: b}}\n")
     assert compared(tmp_path, TREE, labels) == []
