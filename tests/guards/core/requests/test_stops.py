@@ -242,6 +242,12 @@ def test_only_a_persons_ordinary_run_advises_a_run_of_the_pools_that_were_left_o
     assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).unadvised_pool_names == names
 
 
+@pytest.mark.parametrize("names", [("x",), ()])
+def test_every_run_knows_whether_the_rollout_goes_pool_by_pool(names):
+    record = replace(after_a_stop(), left_pool_names=names)
+    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).has_left_pools is bool(names)
+
+
 def test_a_stop_is_over_once_every_pool_has_been_named():
     record = after_a_stop(pool_names=("control-plane", "w", "x"))
     assert record_passed_preflight(THREE_POOLS, record).stop == Stop()

@@ -305,6 +305,18 @@ def test_acceptance_covers_a_pool_that_is_outdated_later_only_if_its_upgrade_was
     assert rollout_baseline(during(accepted, cp=NEW, w=OLD)).accepted_names == kept
 
 
+def test_acceptance_of_an_awaited_upgrade_ends_at_the_next_edit_of_that_pool():
+    def seen(stored, **changes):
+        poll = during(stored, cp=OLD, w=OLD)
+        pools = tuple(replace(pool, **changes) if pool.name == "w" else pool for pool in poll.snapshot.pools)
+        return with_snapshot(poll, pools=pools)
+
+    accepted = with_accepted(seen(None, pending_upgrade_message="pending").snapshot, owing())
+    upgraded = rollout_baseline(seen(accepted, generation=7))
+    assert upgraded.accepted_names == (WEB,)
+    assert rollout_baseline(seen(upgraded, generation=8)).accepted_names == ()
+
+
 def test_acceptance_for_an_earlier_spec_does_not_cancel_a_later_one():
     earlier = owing(accepted_names=(DB,), accepted_generations={"control-plane": 0})
     assert rollout_baseline(during(with_accepted(during().snapshot, earlier))).accepted_names == (WEB,)

@@ -1,6 +1,7 @@
 """Which machines are old, which are released, and which revert a hold advises."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -156,6 +157,15 @@ def test_workers_spec_is_their_template_and_the_control_planes_its_generation(na
 )  # fmt: skip
 def test_what_is_a_fault(stored, facts, is_fault):
     assert has_fault(during(stored, **facts), stored) is is_fault
+
+
+@pytest.mark.parametrize(("seconds", "is_fault"), [(899, False), (900, True)])
+def test_failed_read_is_a_fault_once_it_has_lasted_for_stuck_after(seconds, is_fault):
+    def poll_with(reading):
+        return during(BEGUN, **W_1, answers={"w-1": reading}, stuckAfter="15m")
+
+    since = poll_with(compared()).now - timedelta(seconds=seconds)
+    assert has_fault(poll_with(replace(compared(error="refused"), same_result_since=since)), BEGUN) is is_fault
 
 
 @pytest.mark.parametrize(
