@@ -81,7 +81,7 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
     times = dict.fromkeys(("opened_at", "removal_started_at", "gone_at", "node_ready_transition_at"), then)
     times |= dict.fromkeys(("available_at", "passed_at", "watched_until"), then)
     flags = dict.fromkeys(("is_in_place", "is_scale_down", "successor_was_ready", "has_passed_checks"), True)
-    names = dict.fromkeys(("name", "removed_machine_name", "successor_name", "wait_message"), "w-1")
+    names = dict.fromkeys(("name", "removed_machine_name", "successor_name", "wait_message", "etcd_member_id"), "w-1")
     departure = Departure("w-1", "node", "10.0.0.1,node", "v1.35.0", {"rook": '{"osd": 1}'})
     hooks = {"permitted_departure": departure, "departures_awaiting_hooks": (departure, Departure("w-0"))}
     texts = dict.fromkeys(("kind", "namespace", "name", "node_selection_hash", "pod_selector"), "a")
