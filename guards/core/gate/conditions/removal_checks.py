@@ -33,7 +33,9 @@ from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import join_truncated, names_with_verb
+from guards.parameters import Scope
 from guards.shared.check_specs import Check, decode_checks
+from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy
 from guards.shared.values import Ready
 
@@ -167,16 +169,23 @@ def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tupl
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
     if poll.parameters.replace_machine:
-        by_hand = f"if the check cannot pass without {machine.name}, see docs/repair.md#delete-a-machine-by-hand"
         may_skip = check.skip_for_repair and not any(describe_other_outages(poll, machine))
         lacks_word = not is_vouched_for(poll, machine)
         may_pass = lacks_word and (may_skip or replacements_in_the_way(poll, machine))
-        way_out = give_up_remedy(poll, machine) if may_pass else Remedy(by_hand, loss=commands.removal_risk(machine))
+        way_out = give_up_remedy(poll, machine) if may_pass else _manual_delete_remedy(poll, machine)
         return commands.repair_remedy(poll, machine), way_out
     if any(record.successor_name == machine.name for record in open_replacements(poll)):
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
     text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"
     return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
+
+
+def _manual_delete_remedy(poll: Poll, machine: Machine) -> Remedy:
+    """Return the last resort. Only a worker gets a command, because the manual has etcd checked before any other."""
+    condition = f"if the check cannot pass without {machine.name}, and its data exists elsewhere"
+    text = f"{condition}, delete it as in docs/repair.md#delete-a-machine-by-hand"
+    command = commands.kubectl(poll, f"delete {MACHINES} {machine.name}") if machine.scope is Scope.WORKERS else ""
+    return Remedy(text, command, commands.removal_risk(machine))
 
 
 def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:

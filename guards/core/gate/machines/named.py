@@ -60,6 +60,8 @@ def note_named_machine(poll: Poll) -> RunState:
     pin = poll.run_state.named_machine or _first_pin(poll)
     if machine := machine_to_delete(poll):
         pin = replace(pin, was_down=is_down(machine, poll))
+    elif not pin.pool_key and (record := started_replacement(poll)):
+        pin = replace(pin, pool_key=record.pool_key)  # the run has inferred that somebody deleted it earlier
     return replace(poll.run_state, named_machine=pin)
 
 
