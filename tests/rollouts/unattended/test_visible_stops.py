@@ -121,7 +121,9 @@ def test_advice_that_ends_the_stop_says_what_it_rolls_out(install):
     site = stopped(install)
     faults.not_ready(site, "w-4")  # it is up to date, so no repair run replaces it
     site.live(HOUR)
-    runs = [each for each in remedies(site) if " submit " in each["command"] and "--repair" not in each["command"]]
+    submits = [each for each in remedies(site) if " submit " in each["command"]]
+    runs = [each for each in submits if {"--repair", "--replace"}.isdisjoint(each["command"].split())]
+    assert not any("ends the stop" in each["text"] for each in submits if each not in runs)
     assert any("ends the stop and rolls out MachineDeployment w" in run["text"] for run in runs)
     assert all("ends the stop" in run["text"] or "continue the rollout" in run["text"] for run in runs)
 
