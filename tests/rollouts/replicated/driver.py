@@ -99,6 +99,8 @@ class World:
             cluster.drop_workflow(QUEUED)
         if name := given.get("replaceMachine"):
             self._attend(name, action)
+            if machine := cluster.find("Machine", name):  # the command limits the run to that machine's scope
+                given = {"scope": machine.pool.scope} | given
         workflow = Workflow(cluster, given)
         run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
         run.budget_per_scope = given.get("budgetScope") == "scope"
