@@ -24,7 +24,6 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.wording import join_machine_names
 from guards.parameters import Scope
-from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
 from guards.shared.values import Ready
 
@@ -156,6 +155,6 @@ def wipe_remedies(poll: Poll, failure: FailedMachine, *, active: bool) -> Iterat
     if pool.scope is Scope.CONTROL_PLANE:
         yield from removal_remedies(poll, machine, manual_delete_remedy(poll, machine, condition_text), active=active)
     elif machine.node_name and machine.node_ready_status is not Ready.TRUE:
-        delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
+        delete = commands.delete_machine(poll, machine.name)
         by_hand = Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)
         yield from removal_remedies(poll, machine, by_hand, active=active)

@@ -11,7 +11,6 @@ from guards.core.gate.machines.health_checks import held_workers
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy
 
 _MAX_NAMED_WORKERS = 2  # which keeps a message within Argo's limit
@@ -33,7 +32,7 @@ def _finding(poll: Poll, worker: Machine, *, active: bool) -> Finding:
     bring_back = inspection_remedy(f"bring {worker.name} back", commands.describe_machines(poll, worker))
     delete = Remedy(
         f"once the data of {worker.name} exists elsewhere, delete it",
-        commands.kubectl(poll, f"delete {MACHINES} {worker.name}"),
+        commands.delete_machine(poll, worker.name),
         Risk.DATA,
     )
     return Finding(

@@ -25,7 +25,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import join_truncated
 from guards.parameters import Scope
-from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 
 
@@ -188,5 +187,5 @@ def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy
         checks = (Step(f"{condition}, check with etcdctl {health}"), Step(majority))
 
     text = f"delete {machine.name} only if both are true, which skips all checks"
-    delete = commands.kubectl(poll, f"delete {MACHINES} {machine.name}")
+    delete = commands.delete_machine(poll, machine.name)
     return Remedy(text, delete, loss=Risk.QUORUM, first=checks)

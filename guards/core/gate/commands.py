@@ -217,6 +217,11 @@ def trigger_reconcile(poll: Poll, pool: Pool) -> str:
     return kubectl(poll, f"annotate {pool.kubectl_resource} {pool.name} {NUDGE_ANNOTATION}=$(date +%s) --overwrite")
 
 
+def delete_machine(poll: Poll, machine_name: str) -> str:
+    """Return the kubectl command that deletes a Machine, past every check and hook."""
+    return kubectl(poll, f"delete {MACHINES} {machine_name}")
+
+
 def mark_for_deletion(poll: Poll, machine_name: str) -> str:
     """Return the kubectl command that annotates this Machine to be removed before the others in its pool."""
     return kubectl(poll, f"annotate {MACHINES} {machine_name} {DELETE_MACHINE}=true")

@@ -40,5 +40,6 @@ def pools_to_resume(poll: Poll, record: RequestRecord) -> tuple[str, ...]:
 
 def has_only_left_work(poll: Poll, record: RequestRecord) -> bool:
     """Return whether an automatic run could do nothing, because all work is in pools that it may not take."""
-    others = [pool for pool in poll.snapshot.pools if pool not in left_pools(poll, record)]
+    left = left_pools(poll, record)
+    others = [pool for pool in poll.snapshot.pools if pool not in left]
     return bool(record.left_pool_names) and all(is_at_rest(poll, pool) or record.stop.holds(pool) for pool in others)

@@ -35,7 +35,6 @@ from guards.core.verdict import Wait
 from guards.core.wording import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.check_specs import Check, decode_checks
-from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Remedy
 from guards.shared.values import Ready
 
@@ -184,7 +183,7 @@ def _manual_delete_remedy(poll: Poll, machine: Machine) -> Remedy:
     """Return the last resort. Only a worker gets a command, because the manual has etcd checked before any other."""
     condition = f"if the check cannot pass without {machine.name}, and its data exists elsewhere"
     text = f"{condition}, delete it as in docs/repair.md#delete-a-machine-by-hand"
-    command = commands.kubectl(poll, f"delete {MACHINES} {machine.name}") if machine.scope is Scope.WORKERS else ""
+    command = commands.delete_machine(poll, machine.name) if machine.scope is Scope.WORKERS else ""
     return Remedy(text, command, commands.removal_risk(machine))
 
 
