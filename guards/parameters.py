@@ -36,6 +36,7 @@ from guards.shared.parameter_specs import (
     text_field,
 )
 from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, parse_probes
+from guards.shared.runs import RunKind
 from guards.shared.storage import parse_storage, parse_volumes
 from guards.shared.windows import parse_windows
 
@@ -318,9 +319,18 @@ class Parameters(BaseModel):
         return smallest_scope(names) if names else scope
 
     @property
+    def kind(self) -> RunKind:
+        """What the run is for. With both `--replace` and `--repair` it is REPLACE, and the preflight refuses it."""
+        if self.replace_machine:
+            return RunKind.REPLACE
+        if self.repair:
+            return RunKind.REPAIR
+        return RunKind.RETRY if self.repair_machines else RunKind.ORDINARY
+
+    @property
     def acknowledges(self) -> bool:
         """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
-        return self.acknowledge or self.repair or bool(self.repair_machines or self.replace_machine)
+        return self.acknowledge or self.kind is not RunKind.ORDINARY
 
     @property
     def compares_workloads(self) -> bool:

@@ -7,6 +7,7 @@ from pydantic import BaseModel, Field, ValidationError
 
 from guards.parameters import Parameters, Scope
 from guards.shared.parameter_specs import ParameterSpec, parameter_specs
+from guards.shared.runs import RunKind
 from guards.subcommand_parameters import BackstopParameters
 
 
@@ -78,3 +79,20 @@ def test_invalid_value_error_states_the_expected_format(name: str, value: str, s
 def test_scope_parameter_selects_the_control_plane_the_workers_or_both(asked: str, covered: list[Scope]) -> None:
     run = Parameters.model_validate({"clusterName": "lab", "scope": asked})
     assert [scope for scope in (Scope.CONTROL_PLANE, Scope.WORKERS) if run.covers(scope)] == covered
+
+
+@pytest.mark.parametrize(
+    ("arguments", "kind"),
+    [
+        ({}, RunKind.ORDINARY),
+        ({"acknowledge": "true", "pools": "md-a"}, RunKind.ORDINARY),
+        ({"repairMachines": "w-1"}, RunKind.RETRY),
+        ({"repair": "true"}, RunKind.REPAIR),
+        ({"repair": "true", "repairMachines": "w-1"}, RunKind.REPAIR),
+        ({"replaceMachine": "w-1"}, RunKind.REPLACE),
+        ({"replaceMachine": "w-1", "repairMachines": "w-1"}, RunKind.REPLACE),
+        ({"replaceMachine": "w-1", "repair": "true"}, RunKind.REPLACE),
+    ],
+)
+def test_kind_of_run_follows_from_its_arguments(arguments: dict[str, str], kind: RunKind) -> None:
+    assert Parameters.model_validate({"clusterName": "homelab", **arguments}).kind is kind
