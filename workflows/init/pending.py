@@ -4,9 +4,7 @@ Without a spare host, a rollout with the default strategy waits for one forever.
 that reason is told to set `maxSurge: 0`, and that edit alone makes Cluster API wipe a machine.
 """
 
-from guards.core.model import Pool, Snapshot
-from guards.core.rollout.tracking.completion import outdated_machines_in, pending_topology_change
-from guards.core.wording import join_truncated
+from guards.core.rollout.tracking.pending import find_pending_rollout
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
@@ -29,26 +27,10 @@ def describe_pending_rollout(client: Client, namespace: str, name: str, provider
     except KubeError as error:
         return [f"warning: a rollout may be pending ({error}). {_ADVICE}"]
 
-    changes, doubts = [], []
-    for pool in snapshot.pools:
-        if change := _describe_change(snapshot, pool):
-            changes.append(f"{pool}: {change}")
-        elif doubt := _describe_doubt(snapshot, pool):
-            doubts.append(f"{pool}: {doubt}")
-    if not changes and not doubts:
+    found = [pending for pool in snapshot.pools if (pending := find_pending_rollout(snapshot, pool))]
+    if not found:
         return []
-    state = "is" if changes else "may be"
-    return [f"warning: a rollout {state} pending ({'; '.join([*changes, *doubts])}). {_ADVICE}"]
-
-
-def _describe_change(snapshot: Snapshot, pool: Pool) -> str:
-    if outdated := outdated_machines_in(snapshot, pool):
-        return f"{len(outdated)} outdated"
-    return pending_topology_change(snapshot, pool)
-
-
-def _describe_doubt(snapshot: Snapshot, pool: Pool) -> str:
-    """Return why the pool could have outdated machines although none is reported, or an empty string."""
-    if snapshot.cluster.paused or pool.paused_object_names:
-        return "paused, which can hide a change"
-    return join_truncated([*pool.unknown_state_reasons, *pool.unfinished_reasons])
+    found.sort(key=lambda pending: not pending.is_certain)
+    state = "is" if found[0].is_certain else "may be"
+    causes = dict.fromkeys(pending.cause for pending in found)  # the pools share the Cluster's pause
+    return [f"warning: a rollout {state} pending ({'; '.join(causes)}). {_ADVICE}"]

@@ -10,6 +10,7 @@ control plane and every worker pool could each lose a machine at the same time.
 
 from guards.core.model import Snapshot
 from guards.core.rollout.tracking.completion import describe_unfinished
+from guards.core.rollout.tracking.pending import find_pending_rollout
 from guards.core.wording import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind
@@ -100,20 +101,15 @@ def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> 
 
 def describe_pending_changes(snapshot: Snapshot) -> list[str]:
     """Return why machines might be removed once the gate is gone. Empty only if the cluster is known to be at rest."""
-    scopes = sorted({pool.scope for pool in snapshot.pools})
-    reasons = describe_unfinished(snapshot, scopes)
-    if not snapshot.pools:
-        reasons.append("no pool was found")
-
-    paused_objects = ["the Cluster"] if snapshot.cluster.paused else []
+    reasons = [] if snapshot.pools else ["no pool was found"]
     for pool in snapshot.pools:
-        paused_objects += pool.paused_object_names
+        if pending := find_pending_rollout(snapshot, pool):
+            reasons.append(pending.cause)
+        else:  # the gate may also hold a scale-down or a remediation
+            reasons += describe_unfinished(snapshot, [pool.scope], [pool])
         if pool.deleting:
             reasons.append(f"{pool} is being deleted")
-
-    # A paused controller does not report that its machines are outdated.
-    reasons += [f"{name} is paused, which can hide a change" for name in paused_objects]
-    return reasons
+    return list(dict.fromkeys(reasons))  # the pools share the Cluster's pause
 
 
 def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
