@@ -160,7 +160,8 @@ def _replace(backend: ArgoBackend, target: Target, *, dry_run: bool) -> dict[str
     manifest = replacement.build_attended_submission(client, proposal.target)
     created = workflow.submit(client, proposal.target, manifest, dry_run=dry_run)
     if proposal.machine and not dry_run:
-        Deletion(client, proposal.target, created, proposal.machine, tell=lambda _: None).carry_out(timeout=None)
+        deletion = Deletion(client, proposal.target, created, proposal.machine, proposal.copy_holders, lambda _: None)
+        deletion.carry_out(timeout=None)
     return created
 
 

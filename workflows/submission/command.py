@@ -237,7 +237,8 @@ def _replace(
         print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
         started_at, max_wait = client.now(), following.max_wait
         if proposal.machine and dry_run is DryRun.NONE:
-            Deletion(client, target, workflow, proposal.machine, print_message).carry_out(max_wait)
+            deletion = Deletion(client, target, workflow, proposal.machine, proposal.copy_holders, print_message)
+            deletion.carry_out(max_wait)
         if following.watch or following.wait:
             submission = _Submission(target, workflow, client, progress_client=client if following.watch else None)
             time_left = max_wait and max(max_wait - (client.now() - started_at), timedelta(0))

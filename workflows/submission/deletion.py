@@ -14,6 +14,7 @@ from datetime import datetime, timedelta
 from guards.core.model import Machine
 from guards.core.permits import ATTENDANCE_PERIOD, MAX_DELETE_DELAY, Gate
 from guards.core.verdict import Result
+from guards.core.wording import join_machine_names
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
 from guards.kube.api.client import Client
@@ -24,7 +25,7 @@ from guards.kube.ports import Object
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import MACHINES
-from guards.shared.naming import ATTENDED_UNTIL
+from guards.shared.naming import ATTENDED_UNTIL, CLUSTER_LABEL
 from workflows.live.run import parse_run
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
@@ -62,6 +63,7 @@ class Deletion:
     target: Target
     workflow: Object
     machine: Machine
+    copy_holders: tuple[Machine, ...]
     tell: Callable[[str], object]
     _may_be_deleted: bool = field(default=False, init=False)
     _renewed_at: datetime | None = field(default=None, init=False)
@@ -131,10 +133,23 @@ class Deletion:
             self._tell_progress(gate)
             return False
 
+        self._require_copy_holders()
         workflow = self.client.get(WORKFLOW, metadata["namespace"], metadata["name"])
         if workflow["metadata"]["uid"] != metadata["uid"] or not is_supervising(workflow):
             return False
         return self.client.now() - read_at < MAX_DELETE_DELAY and self._delete(resource_version)
+
+    def _require_copy_holders(self) -> None:
+        """Refuse if a machine has gone since `--machine` was given. A queued run finds no trace of a scale-down."""
+        if not self.copy_holders:
+            return
+        parameters = self.target.parameters
+        selector = f"{CLUSTER_LABEL}={parameters.cluster_name}"
+        uids = self.client.list(MACHINE, parameters.cluster_namespace, selector, lambda each: each["metadata"]["uid"])
+        if gone := [machine for machine in self.copy_holders if machine.uid not in uids]:
+            cause = f"{join_machine_names(gone)} left after --machine had been given"
+            advice = f"if the data of {self.machine.name} still exists elsewhere, repeat this command"
+            raise CommandError(Exit.REFUSED, f"{self._not_deleted}, and the run ends: {cause}. Next: {advice}")
 
     def _read_version_if_staying(self) -> str | None:
         """Return the Machine's resourceVersion, or None if it is being deleted or gone."""

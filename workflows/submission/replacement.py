@@ -38,6 +38,7 @@ class Proposal:
     target: Target
     machine: Machine | None  # None if it is being deleted or gone, so that the run only finishes its replacement
     lines: tuple[str, ...]  # what the operator agrees to
+    copy_holders: tuple[Machine, ...] = ()  # with `--machine`, the other machines on which its data may exist
 
 
 def require_kubernetes_api(backend: ArgoBackend) -> Client:
@@ -64,7 +65,9 @@ def propose(client: Client, target: Target) -> Proposal:
         scope = Scope(machine.scope)
         parameters = target.parameters.model_copy(update={"scope": scope})
         target = replace(target, parameters=parameters, arguments=target.arguments | {"scope": scope.value})
-    return Proposal(target, machine, _describe(poll, machine))
+    others = (each for each in poll.snapshot.machines if each is not machine and not each.deleting_since)
+    copy_holders = tuple(others) if name in target.parameters.repair_machines else ()
+    return Proposal(target, machine, _describe(poll, machine), copy_holders)
 
 
 def build_attended_submission(client: Client, target: Target) -> Object:

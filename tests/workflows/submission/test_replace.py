@@ -257,6 +257,20 @@ class TestTheDelete:
         assert (result.exit_code, played.deletes) == (0, [])
         assert "somebody else" in result.stderr
 
+    @pytest.mark.parametrize(("has_word", "shrinks", "code"), [(True, True, 3), (True, False, 0), (False, True, 0)])
+    def test_word_lapses_if_a_pool_shrinks_meanwhile(
+        self, played: Played, has_word: bool, shrinks: bool, code: int
+    ) -> None:
+        def scale_down() -> None:
+            played.person.change_pool_spec("apps", replicas=1 if shrinks else 2)
+            played.person.advance(1800)
+
+        result = played.replace(*["--machine", played.name] * has_word, then=(scale_down, played.go_ahead))
+        assert result.exit_code == code
+        assert (played.machine["uid"] in played.deletes) is (code == 0)
+        if code:
+            assert played.attendance_left() < timedelta(0)
+
     def test_ctrl_c_ends_the_run_without_a_stop(self, played: Played) -> None:
         assert played.replace(then=(interrupt,)).exit_code == 130
         played.assert_left_alone()
