@@ -5,7 +5,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.flags import read_parameters
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope

@@ -34,6 +34,7 @@ from guards.shared.stored import stored_as
 ENDED_TOPIC = "ended"
 RECOVERED_TOPIC = "recovered"
 HELD_TOPIC = "held"
+STOP_TOPIC_PREFIX = f"{HELD_TOPIC}-by-stop "
 
 _FINGERPRINT_LENGTH = 12  # hex digits; fingerprints are stored, so another length would look like a changed spec
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.judge.successor import ConfigObject, Successor
 from guards.shared.located import YamlNode
 from guards.shared.messages.rules import RuleId

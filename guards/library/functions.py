@@ -16,7 +16,7 @@ from guards.core.readings import CHECK_INTERVAL
 from guards.core.rollout import moment
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from guards.flags import read_parameters
 from guards.kube.capi.observe import Observer

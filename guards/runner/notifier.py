@@ -21,10 +21,10 @@ from pathlib import Path
 from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
-from guards.core.rollout.messages.active_run import current_notifications
-from guards.core.rollout.messages.notifications import Message, had_nothing_to_do, result_message
-from guards.core.rollout.messages.status import describe_up_to_date
 from guards.core.verdict import Result, Verdict
+from guards.core.wording.run.active_run import current_notifications
+from guards.core.wording.run.notifications import Message, had_nothing_to_do, result_message
+from guards.core.wording.run.status import describe_up_to_date
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported_proxy
 from guards.kube.api.transport import Limits, Transport, describe_failure_kind

@@ -7,12 +7,12 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from guards.core.gate import commands
 from guards.core.observations import QueuedRun
 from guards.core.poll import Poll
 from guards.core.rollout.rules.stopping import may_make_way
 from guards.core.rounds import WORKFLOW_FULL_KEY, RoundsStatus
 from guards.core.verdict import Finding, Verdict
+from guards.core.wording import commands
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.backstop import has_failed_for_size

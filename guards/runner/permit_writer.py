@@ -20,7 +20,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from guards.core.explain.gate_summary import summarize_gate
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.records import current_records
 from guards.core.history import PermitChanged
@@ -28,7 +27,8 @@ from guards.core.invariants.check import Violation, find_permit_violations, find
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import ReplacementRecords
-from guards.core.rollout.messages.machine_events import replacement_events
+from guards.core.wording.reports.gate_summary import summarize_gate
+from guards.core.wording.run.machine_events import replacement_events
 from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status, write_gate
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal

@@ -28,8 +28,8 @@ from guards.core.lease_state import (
 )
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder, decide_remediation, find_down_machines, list_talos_targets
 from guards.core.remediation.credential import unusable_credential_reason
+from guards.core.remediation.decide import RemediationOrder, decide_remediation, find_down_machines, list_talos_targets
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe, is_evidence_too_old
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines

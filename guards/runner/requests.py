@@ -8,8 +8,6 @@ repeats an earlier request, and is *declined*. `guards.core.requests` decides, a
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.explain.other_runs import findings_with_start
-from guards.core.explain.stopped_pools import pools_held_by_stop
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import (
@@ -32,6 +30,8 @@ from guards.core.requests.baseline import with_baseline
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.reminders import BackstopNotice, with_delivery
 from guards.core.verdict import Result, collect_remedies
+from guards.core.wording.remedies.other_runs import findings_with_start
+from guards.core.wording.remedies.stopped_pools import pools_held_by_stop
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.backstop import (

@@ -6,9 +6,7 @@ An earlier step may have been killed before it could do either.
 
 from contextlib import suppress
 
-from guards.core.gate.commands import format_rerun_flags
 from guards.core.lease_state import LeaseState, collect_run_metrics
-from guards.core.requests.notices import end_of_run_notice
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
@@ -18,6 +16,8 @@ from guards.core.undone import (
     with_unfinished_steps,
 )
 from guards.core.verdict import Result
+from guards.core.wording.backstop.notices import end_of_run_notice
+from guards.core.wording.commands import format_rerun_flags
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.permissions import is_cluster_unlisted

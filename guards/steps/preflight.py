@@ -11,8 +11,6 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
-from guards.core.explain.certificates import describe_due_expiry
-from guards.core.explain.no_effect import unknown_pool_findings, unused_waiver_findings
 from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
 from guards.core.gate.machines.last_copies import last_copy_names
 from guards.core.lease_state import LeaseState
@@ -26,6 +24,8 @@ from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding, Result
+from guards.core.wording.reports.certificates import describe_due_expiry
+from guards.core.wording.reports.no_effect import unknown_pool_findings, unused_waiver_findings
 from guards.drill.calls import build_trial_call
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW

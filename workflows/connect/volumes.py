@@ -13,7 +13,7 @@ in advance, as if every machine were to be replaced.
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.flags import read_parameters
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from textwrap import wrap
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.text import printable
 from workflows.doctor.catalogue import CHECKS, DoctorCheck
 from workflows.doctor.rows import ResultRow, Severity

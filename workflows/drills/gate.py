@@ -5,8 +5,8 @@ A drill's pods may neither probe nor read the admission policy, so it is checked
 
 from collections.abc import Iterator
 
-from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.wording.commands import DOCTOR_COMMAND
 from guards.drill.rows import DrillRow
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError

@@ -6,7 +6,7 @@ The drill's last step, the verdict, outputs one row for each item that was tried
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
-from guards.core.gate.commands import DOCTOR_COMMAND
+from guards.core.wording.commands import DOCTOR_COMMAND
 from guards.drill.rows import DrillRow, parse_rows
 from guards.drill.verdict import STUCK_POD_GRACE
 from guards.exits import Exit

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import yaml
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.fields import get_list, get_str
 from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX

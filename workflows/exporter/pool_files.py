@@ -5,7 +5,7 @@
 
 from pathlib import PurePosixPath
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
 from workflows.exporter.checksums import Pools, group_by_pool
 from workflows.manifests.cluster import machine_deployment, talos_config_template, talos_control_plane

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 import yaml
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY

@@ -7,7 +7,7 @@ that keeps it on the machines' own disks, such as Longhorn's. That is probably a
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.flags import read_parameters
 from guards.parameters import Parameters, Remediate
 from guards.shared.durations import format_duration

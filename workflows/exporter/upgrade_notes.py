@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from pydantic.alias_generators import to_camel
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION
 from workflows.exporter.changes import Change
 from workflows.exporter.gate_notes import HEALTH_PATCH_NOTE

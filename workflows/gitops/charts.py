@@ -26,7 +26,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import SourceLocation, YamlNode, to_node
 from guards.shared.yaml_reading import InvalidYaml, parse_documents
 from workflows.gitops.findings import VerifyFinding, build_and_verify_command, make_error, make_warning

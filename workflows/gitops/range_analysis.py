@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from guards.core.model import Pool
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from guards.judge.findings import summarize_unchecked_briefly
 from guards.kube.access import CLUSTER
 from guards.shared.canary import pool_key

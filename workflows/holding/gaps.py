@@ -19,7 +19,7 @@ starts a removal, and for a control plane that request depends on the provider:
 
 from collections.abc import Iterable
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate

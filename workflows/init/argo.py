@@ -6,7 +6,7 @@ one in the namespace of Argo Events itself. Without either, the config file disa
 
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
 from guards.kube.fields import get_label, get_str

@@ -6,7 +6,7 @@ Such a host would not come back for the successor, so the precondition `host-pow
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import SIDERO_GROUP
 from guards.kube.errors import Forbidden, NotServed
 from guards.kube.fields import get_str

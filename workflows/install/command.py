@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from workflows.terminal.console import (
     OutputFormat,

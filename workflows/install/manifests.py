@@ -8,7 +8,7 @@ from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from guards.exits import Exit
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.api.client import Client

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 import yaml
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import Kind, pluralize_kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound, NotServed

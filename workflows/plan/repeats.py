@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from workflows.gitops.range_analysis import RULES
 from workflows.live.insight import Insight, Level, sort_by_severity
 from workflows.plan.model import Commits, Plan

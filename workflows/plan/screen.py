@@ -7,7 +7,7 @@ out the paragraphs, and `summaries` words their headings.
 from collections.abc import Iterable, Iterator
 from textwrap import wrap
 
-from guards.core.wording import format_count
+from guards.core.wording.phrases import format_count
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import StyledLine, render_notice
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval

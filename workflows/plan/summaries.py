@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.verdict import Decision
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from guards.parameters import Scope
 from workflows.live.output.screen import format_rough_duration
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval

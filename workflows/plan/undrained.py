@@ -12,7 +12,7 @@ from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.rollout.tracking.completion import is_outdated
-from guards.core.wording import format_count
+from guards.core.wording.phrases import format_count
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from guards.kube.fields import get_annotation, get_controller_ref, get_label, get_list, get_str

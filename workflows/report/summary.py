@@ -19,7 +19,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.history import MachineState
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
 from guards.shared.messages import sentences

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from guards.core.wording import format_count
+from guards.core.wording.phrases import format_count
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import format_rough_duration
 from workflows.report import summary

@@ -13,16 +13,16 @@ The first case that applies shapes the advice:
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from guards.core.explain.new_machines import may_come_up
-from guards.core.explain.overdue import remedies_for_wait, undo_hook_remedies
-from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
-from guards.core.wording import join_truncated
+from guards.core.wording.commands import describe_machines
+from guards.core.wording.diagnoses.new_machines import may_come_up
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.overdue import remedies_for_wait, undo_hook_remedies
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
 from guards.shared.messages.sentences import as_sentence
 from guards.shared.messages.text import as_headline, printable, split_clauses

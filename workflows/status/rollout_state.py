@@ -18,7 +18,7 @@ from guards.core.rollout.tracking.completion import describe_machine_wait, descr
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import as_headline, printable, split_clauses

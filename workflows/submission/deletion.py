@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from guards.core.model import Machine
 from guards.core.permits import ATTENDANCE_PERIOD, MAX_DELETE_DELAY, Gate
 from guards.core.verdict import Result
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
 from guards.kube.api.client import Client

@@ -8,7 +8,6 @@ exceed either limit, so this module makes the same forecast as the run's first p
 from datetime import datetime, timedelta
 
 from guards.core.checkpoint import with_history
-from guards.core.explain.stopped_pools import SUCCESSOR_SPEC_TEXT
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
 from guards.core.gate.holds.order import control_plane_run_holds
@@ -20,13 +19,14 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord, predates_stop, stopped_pools
 from guards.core.requests.stops import has_lasting_effect, without_stop_of_run
-from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.named_pools import check_pool_names, pools_left
 from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
+from guards.core.wording.remedies.stopped_pools import SUCCESSOR_SPEC_TEXT
+from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer

@@ -139,7 +139,7 @@ def _print_and_exit(
 
 def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
-    from guards.core.wording import join_truncated
+    from guards.core.wording.phrases import join_truncated
     from workflows.gitops.verification import SETTINGS_FILE
 
     if not report.file_count and report.excluded_file_count:

@@ -8,7 +8,7 @@ import os
 from typing import Any
 from urllib.parse import quote
 
-from guards.core.wording import format_count
+from guards.core.wording.phrases import format_count
 from workflows.gitops.verification import RULES, Severity, VerifyFinding, VerifyReport
 from workflows.terminal.shell import escape_unprintable
 from workflows.verify.form import ReportFormat

@@ -8,8 +8,8 @@
 6. `transitions`: turns the permits of the allowed removals into the next status of the RolloutPermit.
 
 `conditions` has one module for each subject of a hold or a wait. Below it, `replacements` decides when an earlier
-replacement is complete, and `machines` has the facts. `commands` builds the commands that remedies suggest.
+replacement is complete, and `machines` has the facts.
 
-docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.explain` only reports: it cannot
+docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.wording` only reports: it cannot
 cause a permit.
 """

@@ -26,7 +26,7 @@ from guards.core.hosts.tracking import (
     vacated_hosts,
 )
 from guards.core.poll import Poll
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Risk, safe_remedy
 from guards.shared.preconditions import is_waived
 

@@ -14,7 +14,7 @@ from guards.core.evidence import EtcdView, TalosAnswer, TalosAnswers, is_same_ho
 from guards.core.lease_state import Action, ActionState, LeaseState
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder
+from guards.core.remediation.decide import RemediationOrder
 from guards.parameters import BudgetScope, Remediate, Scope
 from guards.shared.values import Ready
 

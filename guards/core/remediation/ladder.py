@@ -4,7 +4,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, is_same_host
-from guards.core.gate import commands
 from guards.core.gate.machines.quorum import is_etcd_member
 from guards.core.lease_state import (
     MAX_REFUSED_REBOOTS,
@@ -17,6 +16,7 @@ from guards.core.lease_state import (
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
+from guards.core.wording import commands
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, inspection_remedy

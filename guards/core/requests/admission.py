@@ -22,7 +22,6 @@ The trigger starts a run for each change of the control plane, and passes its `m
 from dataclasses import replace
 from datetime import datetime
 
-from guards.core.gate import commands
 from guards.core.lease_state import LastRun
 from guards.core.model import Pool
 from guards.core.poll import Poll
@@ -56,6 +55,7 @@ from guards.core.requests.workers import (
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Decision, Finding, Result
+from guards.core.wording import commands
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from guards.core.gate.commands import submit_without_a_poll
 from guards.core.verdict import Finding
+from guards.core.wording.commands import submit_without_a_poll
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy

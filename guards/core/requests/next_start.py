@@ -6,7 +6,6 @@ any change to those. It assumes that the operator removes what would refuse the 
 
 from dataclasses import replace
 
-from guards.core.explain.other_runs import simulate_next_run
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import Ending, Origin, RequestRecord, Submission, control_plane_of
@@ -15,6 +14,7 @@ from guards.core.requests.continuation import arguments_of_next_run
 from guards.core.requests.workers import WorkerClaim, find_worker_claim, needs_claim
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scopes_with_work
+from guards.core.wording.remedies.other_runs import simulate_next_run
 from guards.parameters import AutomaticRuns, Scope
 from guards.shared.messages.remedies import Start
 from guards.shared.naming import triggered_workflow_name

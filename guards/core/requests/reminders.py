@@ -13,10 +13,10 @@ from datetime import datetime, timedelta
 from guards.core.request_record import (
     HELD_TOPIC,
     RECOVERED_TOPIC,
+    STOP_TOPIC_PREFIX,
     RequestRecord,
     with_notification,
 )
-from guards.core.requests.stop_notices import STOP_TOPIC_PREFIX
 from guards.core.rollout.tracking.attention import REMINDER_INTERVAL
 from guards.core.verdict import Finding
 

@@ -32,7 +32,7 @@ from guards.core.request_record import (
     machine_spec_of,
 )
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import AutomaticRuns, Parameters, Scope
 
 _PROVIDER_TIMEOUT = timedelta(minutes=5)

@@ -6,7 +6,7 @@ At each poll, `advance` updates the run state with `tracking/`, and `decide` app
 - When hooks run: `rounds`. What they receive: `hook_calls`
 - When a suspended run continues: `standby`
 - The public guards, which have only one poll: `moment`
-- Log lines, status messages and notifications: `messages/`
+- Log lines, status messages and notifications: `guards.core.wording.run`
 """
 
 from collections.abc import Callable, Iterator

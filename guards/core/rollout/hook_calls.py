@@ -7,13 +7,13 @@ built-in steps of a `storage` entry run like hooks, and get further inputs of th
 import json
 from collections.abc import Collection, Sequence
 
-from guards.core.gate import commands
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.replacements.departures import build_departure
 from guards.core.gate.replacements.hooks import find_missing_hooks, find_successor
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll
 from guards.core.replacements import Departure, Replacement
+from guards.core.wording import commands
 from guards.shared.argo.hooks import (
     GONE_AT_INPUT,
     OTHER_RECORDS_INPUT,

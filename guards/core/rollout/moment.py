@@ -13,8 +13,6 @@ from dataclasses import replace
 from datetime import datetime
 
 from guards.core.checkpoint import with_history
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.order import exclude_deleting
@@ -23,7 +21,6 @@ from guards.core.gate.replacements.checks import checks_for_pools, find_check_wa
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.readings import CheckReading
-from guards.core.rollout.messages.log_lines import describe_budgets
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
@@ -33,7 +30,10 @@ from guards.core.rollout.rules.waiting import replacements_to_await
 from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result, prepend_remedies
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
+from guards.core.wording.remedies.suggest import suggest_remedies
+from guards.core.wording.run.log_lines import describe_budgets
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.check_specs import Check

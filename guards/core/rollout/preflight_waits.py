@@ -10,7 +10,6 @@ of the pools.
 
 from datetime import datetime, timedelta
 
-from guards.core.explain.remedies import suggest_remedies
 from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.machines.accounting import is_gate_open, usable_permits
 from guards.core.gate.machines.health import ready_condition_age
@@ -33,7 +32,8 @@ from guards.core.rollout.tracking.connectivity import (
     is_cluster_unreachable,
 )
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
+from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
 

@@ -4,15 +4,15 @@ If Cluster API loses its connection to the workload cluster, the Machines no lon
 API server's clock keeps jumping, they no longer show for how long. A run waits out a short spell of either.
 """
 
-from guards.core.gate.commands import inspect_cluster_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import spec_applied_at
 from guards.core.gate.machines.roster import is_departing
 from guards.core.poll import Poll
-from guards.core.rollout.messages.remarks import COMPARE_CLOCKS
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, is_clock_unstable_too_long
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
 from guards.core.verdict import Finding
+from guards.core.wording.commands import inspect_cluster_remedy
+from guards.core.wording.run.remarks import COMPARE_CLOCKS
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import safe_remedy

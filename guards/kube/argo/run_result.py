@@ -16,8 +16,8 @@ import re
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.commands import CHECK_INSTALLATION, format_rerun_flags
 from guards.core.verdict import Decision, Finding, Result
+from guards.core.wording.commands import CHECK_INSTALLATION, format_rerun_flags
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.hooks import is_failed_hook, read_hook_runs

@@ -15,25 +15,25 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from guards.core.checkpoint import with_history
-from guards.core.explain.held_workers import rejected_remediation_findings
-from guards.core.explain.stopped_pools import with_stop_warnings
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.observations import Stop, WorkflowState
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.requests import notices
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
-from guards.core.requests.notices import UnfinishedRun
-from guards.core.requests.open_gates import endless_override_notice
 from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery
-from guards.core.requests.stop_notices import due_comparisons
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.messages.notifications import backstop_message
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding
+from guards.core.wording.backstop import notices
+from guards.core.wording.backstop.notices import UnfinishedRun
+from guards.core.wording.backstop.open_gates import endless_override_notice
+from guards.core.wording.backstop.stop_notices import due_comparisons
+from guards.core.wording.remedies.held_workers import rejected_remediation_findings
+from guards.core.wording.remedies.stopped_pools import with_stop_warnings
+from guards.core.wording.run.notifications import backstop_message
 from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters

@@ -1,6 +1,6 @@
 """Tests of how object references and truncated lists are formatted in messages."""
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.values import Reference
 
 

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.explain.storage_setup import upcoming_storage_failures
-from guards.core.explain.unchecked import WARNING_KEY, unchecked_preconditions
 from guards.core.gate.conditions.volumes import find_wipe_blockers
 from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
+from guards.core.wording.reports.storage_setup import upcoming_storage_failures
+from guards.core.wording.reports.unchecked import WARNING_KEY, unchecked_preconditions
 from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe

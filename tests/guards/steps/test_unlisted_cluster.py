@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.rollout.messages.notifications import Message, NotificationEvent
+from guards.core.wording.run.notifications import Message, NotificationEvent
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.rbac import RbacRule

@@ -4,7 +4,7 @@ alone.
 
 from tests.meta.seeded.bug import Bug
 
-REMEDIATION = "guards/core/remediation/advice.py"
+REMEDIATION = "guards/core/remediation/decide.py"
 PREFLIGHT = "guards/core/rollout/preflight.py"
 RUN_STATUS = "guards/kube/argo/run_status.py"
 L, F = "tests/guards/runner/remediation/test_ladder.py::", "tests/guards/runner/remediation/test_fence.py::"
@@ -33,7 +33,7 @@ BUGS = (
     ),
     Bug(
         "s-no-act-restarts-the-clock",
-        "guards/core/remediation/advice.py",
+        "guards/core/remediation/decide.py",
         "ready_changed_at, *remediated_at)",
         "ready_changed_at)",
         "tests/guards/core/remediation/test_rungs.py::test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation",

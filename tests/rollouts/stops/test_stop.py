@@ -8,8 +8,8 @@ import pytest
 
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.request_record import Ending
-from guards.core.rollout.messages.notifications import result_message
 from guards.core.undone import describe_unfinished_steps
+from guards.core.wording.run.notifications import result_message
 from guards.kube.access import LEASE
 from guards.kube.errors import Forbidden
 from guards.shared.naming import BACKSTOP_SUBMITTER

@@ -8,9 +8,9 @@ from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
-from guards.core.rollout.messages.active_run import current_notifications
-from guards.core.rollout.messages.notifications import Message
 from guards.core.run_state import RunState
+from guards.core.wording.run.active_run import current_notifications
+from guards.core.wording.run.notifications import Message
 from guards.parameters import Scope
 from tests.support.core.builders import NOON, parameters, snapshot
 

@@ -11,7 +11,7 @@ from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, TalosAns
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord, with_remediation
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder, decide_remediation
+from guards.core.remediation.decide import RemediationOrder, decide_remediation
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import RemediationCase, find_action_objections

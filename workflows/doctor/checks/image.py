@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe_object, get_dict, get_int, get_list, get_str, get_str_list

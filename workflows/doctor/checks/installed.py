@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe_object, get_dict, get_list, get_str
 from guards.kube.ports import Object

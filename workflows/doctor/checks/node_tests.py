@@ -6,7 +6,7 @@ rollout. Both are only warnings, because the pods may just have been deployed.
 
 from collections.abc import Collection, Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest, NodeTestResult
 from guards.workloads.node_tests import describe_failure
 from guards.workloads.node_verdicts import find_untested

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.kube.fields import describe_object, get_int
 from guards.kube.ports import Object

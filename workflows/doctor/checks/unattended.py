@@ -9,7 +9,7 @@ from contextlib import suppress
 from datetime import datetime
 
 from guards.core.requests.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CRON_WORKFLOW, MACHINE, SECRET
 from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting
 from guards.parameters import Parameters

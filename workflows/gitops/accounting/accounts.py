@@ -22,7 +22,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache, partial
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import SourceLocation
 from workflows.gitops.accounting import appliers, topology
 from workflows.gitops.accounting.appliers import find_manifest_doubts, unrendered_paths

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import SourceLocation
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.clusters.comparison import git_diff_command

@@ -23,7 +23,7 @@ from itertools import product
 from math import prod
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import YamlNode
 from guards.shared.yaml_reading import YamlLimitExceeded
 from workflows.gitops.appliers.context import DEFAULT_REVISIONS, RenderContext

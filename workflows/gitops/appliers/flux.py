@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from pathspec import PathSpec, Pattern, lookup_pattern
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import YamlNode, to_node
 from workflows.gitops.appliers.context import FLUX_BOOTSTRAP_SOURCE, RenderContext
 from workflows.gitops.appliers.model import Applier, Engine, ExternalSource

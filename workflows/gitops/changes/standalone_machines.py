@@ -5,7 +5,7 @@ With no control-plane controller, nothing protects their etcd quorum.
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.naming import CONTROL_PLANE_LABEL
 from workflows.gitops.changes.model import ClusterKey, PoolReduction

@@ -14,7 +14,7 @@ A health check in the Cluster overrides that of the class as a whole, not field 
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path

@@ -5,7 +5,7 @@ Such a feature is an error if it could change a *checked* object: one of a kind 
 
 import os
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import YamlNode
 from workflows.gitops.findings import Severity
 from workflows.gitops.kustomize.build import Build

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND

@@ -16,7 +16,7 @@ is then the *predecessor* of the missing template. The first of these cases deci
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.preconditions import is_waived, waiver_instructions
 from workflows.gitops.appliers.model import Applier

@@ -14,7 +14,7 @@ It looks at, in this order:
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.judge.successor import SERVER_KEYS
 from guards.kube.access import BOOTSTRAP_GROUP, SIDERO_GROUP
 from workflows.gitops.appliers.model import Applier

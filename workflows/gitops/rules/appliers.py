@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.located import SourceLocation
 from guards.shared.messages.cli_hints import cli_hint

@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import WORKFLOW_TEMPLATE

@@ -11,7 +11,7 @@ repository, so the severity depends on the first of these cases that applies:
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP
 from workflows.gitops.clusters.references import TemplateReference, list_references
 from workflows.gitops.findings import Severity, VerifyFinding, make_error, make_warning

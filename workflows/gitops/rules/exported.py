@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.exporter.checksums import Pools, compute_checksums, group_by_pool, read_checksums
 from workflows.exporter.pool_files import build_pool_files, describe_difference

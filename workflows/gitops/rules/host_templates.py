@@ -6,7 +6,7 @@ Metal3's `nodeReuse` reserves the freed host for the same pool, and Sidero's `se
 
 from collections.abc import Iterator
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
 from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH, resolve_references

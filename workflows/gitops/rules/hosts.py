@@ -20,7 +20,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from guards.core.wording import format_count, join_truncated
+from guards.core.wording.phrases import format_count, join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.labels import HOST_OPERATORS, meets_host_requirement
 from workflows.gitops.appliers.model import Applier

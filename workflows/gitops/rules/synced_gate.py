@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND
 from guards.shared.naming import WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
 from workflows.gitops.appliers.context import repo_urls

@@ -13,8 +13,8 @@ from tempfile import TemporaryDirectory
 
 from guards.core.history import FindingReported
 from guards.core.poll import Poll
-from guards.core.rollout.messages.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.run_state import RunState
+from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.shared.check_specs import decode_checks

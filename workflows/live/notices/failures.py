@@ -12,14 +12,14 @@ git. The advice depends on the first of these cases that applies:
 
 from collections.abc import Iterable, Iterator
 
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate.commands import DOCTOR_COMMAND
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.verdict import Decision, Finding
+from guards.core.wording.commands import DOCTOR_COMMAND
+from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.exits import Exit
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.messages.rules import look_up_rule

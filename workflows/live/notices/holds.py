@@ -14,11 +14,6 @@ deadlock itself. Without one, the CLI predicts it by applying the same rules.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from guards.core.explain.gate_summary import report_gate_state
-from guards.core.explain.overdue import remedies_for_wait
-from guards.core.explain.remedies import offered_repair_runs, suggest_remedies
-from guards.core.explain.stopped_pools import pools_held_by_stop
-from guards.core.explain.unused_permits import unused_permit_findings
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
 from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.machines.accounting import outstanding_permits
@@ -32,7 +27,12 @@ from guards.core.rollout.rules.requirements import EXEMPT_REMEDY
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import join_truncated
+from guards.core.wording.diagnoses.unused_permits import unused_permit_findings
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.overdue import remedies_for_wait
+from guards.core.wording.remedies.stopped_pools import pools_held_by_stop
+from guards.core.wording.remedies.suggest import offered_repair_runs, suggest_remedies
+from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import Admission, admission_state, is_gate_active

@@ -6,17 +6,17 @@ A machine can be slow, stuck in its deletion, or down with data. A pool can be u
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.held_workers import held_worker_findings
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.gate.commands import describe_machines, kubectl
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated, pool_blocked_reason
 from guards.core.verdict import Finding
-from guards.core.wording import names_with_verb
+from guards.core.wording.commands import describe_machines, kubectl
+from guards.core.wording.diagnoses.deletions import deletion_findings
+from guards.core.wording.phrases import names_with_verb
+from guards.core.wording.remedies.held_workers import held_worker_findings
+from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, inspection_remedy

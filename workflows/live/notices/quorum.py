@@ -11,14 +11,14 @@ one of those two has probably failed, although no condition can show it.
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.commands import describe_machines
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.quorum import quorum_size
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.rollout.visibility import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_have_lost_endpoint
-from guards.core.wording import join_machine_names
+from guards.core.wording.commands import describe_machines
+from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from guards.shared.values import Ready

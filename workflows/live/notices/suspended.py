@@ -8,7 +8,7 @@ suspension. A slot is a run's share of the `maxConcurrentClusters` semaphore.
 from collections.abc import Iterator
 
 from guards.core.gate.conditions.canary import hash_pool_specs
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.cli_hints import WORKFLOWS
 from guards.shared.messages.remedies import multi_command_remedy, safe_remedy
 from guards.shared.messages.text import split_clauses

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.request_record import Origin
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, Risk

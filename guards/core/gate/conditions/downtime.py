@@ -19,7 +19,7 @@ from guards.core.observations import Downtime
 from guards.core.poll import Poll, find_unavailable_machines, is_state_unknown
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 from guards.shared.durations import format_duration
 from guards.shared.values import Ready
 

@@ -15,7 +15,6 @@ MachineSets and keeps no earlier spec of a control plane. The person who starts 
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.node_tests import takes_only_failing_nodes
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
@@ -40,7 +39,8 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, new_run_remedy
 

@@ -10,7 +10,6 @@ A missing heartbeat only causes a wait. A machine counts as down or broken only 
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate import commands
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.roster import is_departing
@@ -20,7 +19,8 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
 
 # The keys of the waits that concern no single Node.

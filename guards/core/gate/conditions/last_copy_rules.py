@@ -9,7 +9,6 @@ The first argument of a `Finding` is its rule. With `repair-after`, the run wait
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_broken, ready_condition_age
 from guards.core.gate.machines.last_copies import (
@@ -22,6 +21,7 @@ from guards.core.gate.machines.removals import Removal, is_named_retry, removal_
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding, Wait
+from guards.core.wording import commands
 from guards.shared.durations import format_duration
 
 

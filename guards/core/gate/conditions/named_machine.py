@@ -6,7 +6,6 @@ preflight and every poll until the deletion ask for the refusals, so a change in
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.accounting import is_gate_open, machines_in_set, usable_permits
@@ -31,7 +30,8 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, is_state_unknown
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
 

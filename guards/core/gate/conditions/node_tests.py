@@ -7,7 +7,6 @@
 
 from collections.abc import Collection, Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.machines.removals import Removal, removal_candidates
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.baselines import describe_regressions, relaxed_config_remedy, waiver_remedies
@@ -15,6 +14,7 @@ from guards.core.gate.replacements.cluster_baseline import renewed_baseline, unt
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from guards.core.workloads import node_test_name
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.node_test import NodeTest

@@ -11,7 +11,7 @@ from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.replacements.records import unproven_successors
 from guards.core.model import Machine
 from guards.core.poll import Poll
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Remedy, Risk, multi_command_remedy
 
 

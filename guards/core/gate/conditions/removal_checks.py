@@ -17,7 +17,6 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import never_had_a_node
@@ -32,7 +31,8 @@ from guards.core.poll import Poll, is_recently_created
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.core.wording import join_truncated, names_with_verb
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.check_specs import Check, decode_checks
 from guards.shared.messages.remedies import Remedy

@@ -27,7 +27,7 @@ from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, names_with_verb
+from guards.core.wording.phrases import join_machine_names, names_with_verb
 from guards.parameters import Scope
 
 

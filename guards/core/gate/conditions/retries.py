@@ -14,7 +14,7 @@ from guards.core.gate.replacements.records import retried_records
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.shared.argo.stages import Stage
 
 

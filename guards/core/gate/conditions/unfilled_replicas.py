@@ -11,7 +11,7 @@ from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Pool
 from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 
 _REFILL_PERIOD = timedelta(minutes=1)
 """How long after a deletion a MachineSet may still create the next Machine. It usually does so at once."""

@@ -7,7 +7,6 @@ holds no data, so none of them concerns it.
 
 from collections.abc import Collection, Iterable, Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.named import machine_to_delete
@@ -20,6 +19,7 @@ from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions

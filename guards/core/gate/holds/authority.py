@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
@@ -10,7 +9,8 @@ from guards.core.model import Pool
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.shared.messages.remedies import new_run_remedy, strategy_remedy, suggest_rerun
 from guards.shared.naming import HOLD_ANNOTATION
 from guards.shared.values import Ready

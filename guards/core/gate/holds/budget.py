@@ -14,7 +14,6 @@ A machine is *stable* once it has been available for long enough to be relied on
 
 from collections.abc import Collection, Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
@@ -27,7 +26,8 @@ from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.messages.remedies import Remedy, new_run_remedy
 

@@ -10,7 +10,6 @@ does not help, because the work belongs to another run.
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import machines_with_data
 from guards.core.gate.conditions.fault_order import broken_outdated_workers, fault_rank
 from guards.core.gate.conditions.priority import precedes_control_plane, skips_the_queue
@@ -24,7 +23,8 @@ from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy
 

@@ -8,7 +8,7 @@ from guards.core.gate.machines.etcd_evidence import objections_of_members, runs_
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 
 

@@ -12,7 +12,6 @@ Each open replacement has a *record* in the RolloutPermit. A removal is *ahead* 
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.data_safety import (
     find_blocking_replacements,
     find_competing_replacements,
@@ -30,7 +29,8 @@ from guards.core.gate.machines.roster import find_record_pool, pool_key_of
 from guards.core.gate.replacements.records import has_data_safeguards, open_replacements, other_replacements
 from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names, join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import SCOPES, Scope
 from guards.shared.messages.remedies import safe_remedy
 

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, TalosAnswer, is_ip, is_same_host
 from guards.core.model import Machine
 from guards.core.verdict import Finding
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 
 EtcdViewsByUid = Mapping[str, EtcdView | FailedQuery]
 AnswersByUid = Mapping[str, TalosAnswer | FailedQuery]

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.rules import RuleId

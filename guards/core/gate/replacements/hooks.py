@@ -17,7 +17,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TypeGuard
 
-from guards.core.gate import commands
 from guards.core.gate.machines.removals import is_retried
 from guards.core.gate.machines.roster import is_node_in_service, update_marker
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_failing_check
@@ -26,6 +25,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rounds import HookRun, Round, describe_suspected_hooks
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.rules import look_up_rule

@@ -27,7 +27,7 @@ from guards.core.gate.replacements.cluster_baseline import (
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.core.workloads import ClusterBaseline, ComparisonReading
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy

@@ -19,8 +19,6 @@ a queued one pass and a repair run have rules of their own. For any other, these
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.retry_runs import suggest_retries, with_revert_retry
-from guards.core.gate import commands
 from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.conditions.priority import precedes_control_plane, takes_only_failed_successors
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
@@ -41,7 +39,9 @@ from guards.core.rollout.rules.stopping import (
     replacements_to_finish,
 )
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.retry_runs import suggest_retries, with_revert_retry
 from guards.parameters import BudgetScope, Scope
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
 from guards.shared.messages.rules import look_up_rule

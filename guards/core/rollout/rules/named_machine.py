@@ -6,7 +6,6 @@ machine's pool is complete again (`tracking.completion`) and the replacement has
 
 from dataclasses import replace
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.named_machine import describe_successor, replace_refusals
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.named import has_unused_go_ahead, is_named_replacement, machine_to_delete, named_pool
@@ -16,6 +15,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.undone import describe_unused_preparations
 from guards.core.verdict import Finding
+from guards.core.wording import commands
 from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy
 

@@ -6,14 +6,14 @@ then treats those like any pool outside the scope. `guards.core.requests.left_po
 
 from collections.abc import Iterator
 
-from guards.core.gate import commands
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.versions import awaits_topology_version
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import scope_of_pool_name
 from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy, safe_remedy

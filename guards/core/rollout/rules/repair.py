@@ -12,11 +12,6 @@ time, such as a soak time or `repairAfter`. A run with `--replace` for a machine
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.explain.deletions import find_stuck_deletions
-from guards.core.explain.other_runs import is_over_budget, simulate_next_run
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.explain.stopped_pools import pools_held_by_stop, with_stop_warnings
-from guards.core.gate import commands
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
@@ -37,7 +32,12 @@ from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding, Wait
-from guards.core.wording import join_machine_names, names_with_verb, with_causes
+from guards.core.wording import commands
+from guards.core.wording.diagnoses.deletions import find_stuck_deletions
+from guards.core.wording.phrases import join_machine_names, names_with_verb, with_causes
+from guards.core.wording.remedies.other_runs import is_over_budget, simulate_next_run
+from guards.core.wording.remedies.stopped_pools import pools_held_by_stop, with_stop_warnings
+from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
 from guards.shared.messages.rules import look_up_rule

@@ -9,7 +9,6 @@ stored in the RolloutPermit, and hold that run just as they held this one.
 from dataclasses import replace
 
 from guards.core.freed import FreedHost, HostStage
-from guards.core.gate import commands
 from guards.core.gate.conditions.faults import follows_commit, pools_awaiting_a_person
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.prediction import predict_removals
@@ -20,7 +19,8 @@ from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT, describe_broken_workloads, describe_unused_preparations
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
 
 MADE_WAY_KEY = "made-way"

@@ -10,11 +10,6 @@ permit, and while the step is in a deliberate wait, which `run_state.waiting_sin
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.explain.deletions import deletion_findings
-from guards.core.explain.gate_summary import report_gate_state
-from guards.core.explain.remedies import suggest_remedies
-from guards.core.explain.unused_permits import controller_may_retry
-from guards.core.gate.commands import inspect_machines_remedy, submit
 from guards.core.observations import Progress
 from guards.core.poll import Poll
 from guards.core.rollout.rules.waiting import active_time
@@ -28,7 +23,12 @@ from guards.core.rollout.tracking.progress import (
 )
 from guards.core.rollout.tracking.updates import in_place_findings
 from guards.core.verdict import Finding
-from guards.core.wording import join_truncated
+from guards.core.wording.commands import inspect_machines_remedy, submit
+from guards.core.wording.diagnoses.deletions import deletion_findings
+from guards.core.wording.diagnoses.unused_permits import controller_may_retry
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.suggest import suggest_remedies
+from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import suggest_rerun

@@ -28,7 +28,7 @@ from guards.core.poll import (
 )
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.debounce import SustainedCondition
-from guards.core.wording import join_machine_names, join_truncated, names_with_verb
+from guards.core.wording.phrases import join_machine_names, join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable

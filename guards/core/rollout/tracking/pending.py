@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from guards.core.model import Pool, Snapshot
 from guards.core.rollout.tracking.completion import outdated_machines_in, pending_topology_change
-from guards.core.wording import join_truncated
+from guards.core.wording.phrases import join_truncated
 
 
 class PendingRollout(NamedTuple):

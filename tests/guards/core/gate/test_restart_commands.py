@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from guards.core.gate import commands
+from guards.core.wording import commands
 from guards.parameters import Scope
 from tests.guards.core.gate.test_holds import SUBMIT, check
 from tests.support.gate.polls import OLD, make_poll, pool_of

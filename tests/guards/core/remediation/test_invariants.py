@@ -13,7 +13,7 @@ import pytest
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.poll import Poll
-from guards.core.remediation.advice import RemediationOrder
+from guards.core.remediation.decide import RemediationOrder
 from guards.core.remediation.invariants import InvariantViolated, assert_action_is_safe
 from guards.shared.values import MachineDeletion, Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, machine

@@ -11,7 +11,7 @@ from guards.core.lease_state import Action, ActionState, LeaseState, Remediation
 from guards.core.model import Machine
 from guards.core.observations import LifecycleStage, Milestone, Progress
 from guards.core.poll import Poll
-from guards.core.remediation.advice import decide_remediation, stuck_since
+from guards.core.remediation.decide import decide_remediation, stuck_since
 from guards.core.remediation.ladder import EscalationStep, choose_escalation_step, is_answer_from
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding

@@ -6,7 +6,6 @@ from datetime import timedelta
 import pytest
 
 from guards.core.checkpoint import extract_persisted_state, state_for_suspension
-from guards.core.gate.commands import GET_CORE_CONTROLLER
 from guards.core.gate.conditions.heartbeats import (
     final_heartbeat_waits,
     heartbeat_waits,
@@ -18,6 +17,7 @@ from guards.core.heartbeats import Heartbeats, LeaseRenewal, NodeLease
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
+from guards.core.wording.commands import GET_CORE_CONTROLLER
 from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import deleting, machine
 from tests.support.gate.builders import W_2, W_3, WORKER_POOL, ago, failed, make_poll, ready, removal

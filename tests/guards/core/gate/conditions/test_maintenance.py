@@ -2,10 +2,10 @@
 
 import pytest
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
+from guards.core.wording import commands
 from guards.shared.messages.remedies import Risk
 from tests.support.gate.polls import OLD, machine_of, make_poll, pool_of, record, with_machine
 

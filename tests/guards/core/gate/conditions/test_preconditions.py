@@ -9,7 +9,6 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.unchecked import disabled_probes, unchecked_preconditions
 from guards.core.gate.conditions.preconditions import (
     are_preconditions_current,
     precondition_holds,
@@ -24,6 +23,7 @@ from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
+from guards.core.wording.reports.unchecked import disabled_probes, unchecked_preconditions
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against

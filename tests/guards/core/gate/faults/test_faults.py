@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.faults import (
     awaits_first_survey,
     awaits_verdict,
@@ -21,6 +20,7 @@ from guards.core.gate.conditions.faults import (
 )
 from guards.core.gate.machines.removals import Loss
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, inspection_remedy, safe_remedy
 from guards.shared.naming import STABLE_CONTROL_PLANE

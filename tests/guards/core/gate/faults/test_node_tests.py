@@ -2,7 +2,6 @@
 
 import pytest
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.node_tests import (
     failing_node_remedies,
     last_untested_names,
@@ -13,6 +12,7 @@ from guards.core.gate.replacements.baselines import waiver_remedies, with_baseli
 from guards.core.gate.replacements.cluster_baseline import with_accepted
 from guards.core.gate.replacements.node_tests import with_required_tests, witness_node_names
 from guards.core.replacements import Cause
+from guards.core.wording import commands
 from guards.core.workloads import WorkloadBaseline
 from guards.shared.messages.remedies import Risk
 from guards.shared.node_test import NodeTest

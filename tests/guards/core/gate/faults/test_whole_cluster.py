@@ -5,7 +5,6 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate import commands
 from guards.core.gate.conditions.whole_cluster import (
     is_whole_cluster_wait,
     last_survey_waits,
@@ -17,6 +16,7 @@ from guards.core.gate.machines.removals import Loss
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from guards.core.workloads import CrashingPod
 from guards.shared.messages.remedies import Risk
 from tests.guards.core.gate.faults.test_faults import AUTOMATIC, failing

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate import commands
 from guards.core.gate.replacements.baselines import (
     build_comparison,
     find_stored_baseline,
@@ -16,6 +15,7 @@ from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.records import current_records
 from guards.core.permits import MACHINE, Permit
 from guards.core.replacements import ReplacementRecords
+from guards.core.wording import commands
 from guards.core.workloads import WorkloadReadings
 from tests.guards.core.gate.replacements.test_workload_rules import (
     FAILING,

@@ -6,8 +6,6 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.explain.gate_summary import hidden_workload_findings
-from guards.core.gate import commands
 from guards.core.gate.conditions.workloads import (
     baseline_waits,
     find_broken_workloads,
@@ -36,12 +34,14 @@ from guards.core.gate.replacements.rollout_machines import REVERT_COMMIT_REMEDY
 from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
-from guards.core.rollout.messages.active_run import wait_step_alarms
 from guards.core.rollout.rules.waiting import with_waits
 from guards.core.rollout.standby import with_wait_state
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
+from guards.core.wording import commands
+from guards.core.wording.reports.gate_summary import hidden_workload_findings
+from guards.core.wording.run.active_run import wait_step_alarms
 from guards.core.workloads import (
     CONTROL_PLANE_COMPONENTS,
     BaselineComparison,

@@ -11,7 +11,7 @@ from guards.core.rollout.decide import decide
 from guards.core.rollout.rules import counts
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
 from guards.core.run_state import RunState, record_action_as_progress
-from guards.core.wording import join_machine_names
+from guards.core.wording.phrases import join_machine_names
 from guards.exits import Exit
 from tests.support.core.builders import (
     CP,

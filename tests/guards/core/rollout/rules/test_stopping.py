@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 
 from guards.core.freed import FreedHost, HostStage
-from guards.core.gate import commands
 from guards.core.observations import QueuedRun
 from guards.core.replacements import Departure
 from guards.core.rollout.rules.stopping import (
@@ -21,6 +20,7 @@ from guards.core.rollout.rules.stopping import (
 from guards.core.run_state import Preparation
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Wait
+from guards.core.wording import commands
 from tests.support.core.builders import NOON, WORKERS, after
 from tests.support.gate.faults import during, owing, prepared, replaced_by
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record, with_machine

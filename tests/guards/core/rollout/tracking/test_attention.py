@@ -8,7 +8,6 @@ import pytest
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.observations import Progress, WorkflowState
 from guards.core.poll import Poll
-from guards.core.rollout.messages.active_run import attention_messages
 from guards.core.rollout.tracking.attention import (
     compute_cause_since,
     compute_held_since,
@@ -19,6 +18,7 @@ from guards.core.rollout.tracking.attention import (
     time_to_next_reminder,
 )
 from guards.core.verdict import Verdict, Wait
+from guards.core.wording.run.active_run import attention_messages
 from guards.parameters import Scope
 from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, old, starting

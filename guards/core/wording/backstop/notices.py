@@ -1,0 +1,344 @@
+"""The notices of the backstop (the periodic resync): a stalled run, or work that no run is going to do.
+
+A run that polls sends its own notifications, and the backstop covers the time in which none does.
+
+Beside its causes, each notice has a topic, by which repeated notices are recognized:
+
+- `ENDED_TOPIC`: the last run ended early, and has reported this work itself.
+- `RECOVERED_TOPIC`: what ended the last run is over, so a new run could continue.
+- `stop_topic`: a stop holds the present specs.
+- `HELD_TOPIC`: any other work that has no run, such as a later commit.
+"""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from guards.core.gate.conditions.whole_cluster import describe_owed
+from guards.core.gate.replacements.cluster_baseline import rollout_baseline
+from guards.core.gate.replacements.records import needs_run_to_complete
+from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.lease_state import LeaseState
+from guards.core.poll import Poll
+from guards.core.request_record import (
+    ENDED_TOPIC,
+    HELD_TOPIC,
+    RECOVERED_TOPIC,
+    Ending,
+    RequestRecord,
+    are_specs_unchanged,
+)
+from guards.core.requests.baseline import is_before
+from guards.core.requests.continuation import have_specs_settled
+from guards.core.requests.left_pools import pools_to_resume
+from guards.core.requests.next_start import predict_start
+from guards.core.requests.reminders import BackstopNotice, announced_causes
+from guards.core.requests.stops import describe_stop, has_lasting_effect, held_pools, is_all_work_stopped
+from guards.core.rollout.preflight import preflight
+from guards.core.rollout.rules.last_run import check_last_run
+from guards.core.rollout.rules.outlook import scope_for_next_run
+from guards.core.rollout.rules.requirements import check_configuration
+from guards.core.rollout.rules.stopping import is_left_to_next_run, replacements_to_finish
+from guards.core.rollout.tracking.attention import are_all_available, is_halted
+from guards.core.rollout.tracking.completion import describe_work_left
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.undone import FINISH_MACHINE_TEXT
+from guards.core.verdict import Finding, Result, collect_remedies
+from guards.core.wording import commands
+from guards.core.wording.backstop.blocked_sync import with_blocked_sync_advice
+from guards.core.wording.backstop.machine_problems import UNREACHABLE_CAUSE, describe_problems, find_machine_problems
+from guards.core.wording.backstop.stop_notices import find_workload_problems, stop_topic, workloads_cause
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.other_runs import findings_with_start
+from guards.core.wording.remedies.stopped_pools import without_ordinary_run
+from guards.core.wording.remedies.suggest import down_machine_remedies, offered_repair_runs
+from guards.core.wording.reports.certificates import describe_due_expiry
+from guards.core.wording.run.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
+from guards.exits import Exit
+from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
+
+MAX_LEASE_SILENCE = timedelta(minutes=15)
+"""How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
+_START_GRACE = timedelta(minutes=40)
+"""How long a run may take to reach its first poll, and how long a series of commits may delay a notice.
+
+The value leaves room for two more passes of the backstop within an hour.
+"""
+_NEXT_COMMAND_GRACE = timedelta(minutes=3)
+"""How long after a stop its operator is not paged about the machines, because a repair begins with a stop."""
+
+_REFUSED = "refused"
+_ENDING_TEXTS = {
+    Ending.FAILED: "the last run failed",
+    Ending.CHANGED: "the last run left a later change to the next one",
+    Ending.LOST_POD: "the last run lost its pod",
+    Ending.FULL: "the last run's Workflow was full",
+    Ending.HOLD: "the last run ended at the hold annotation",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedRun:
+    """A Workflow of the Cluster that is queued or running."""
+
+    name: str
+    uid: str
+    is_pending: bool
+    is_queued_for_semaphore: bool  # it waits for its turn under `maxConcurrentClusters`
+    last_activity_at: datetime  # when its latest step began, or else when it was created
+
+
+def stalled_run_notice(
+    poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState, record: RequestRecord | None = None
+) -> BackstopNotice | None:
+    """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None.
+
+    A run may be without a pod for a good reason, as in the queue of a fleet. Then only a machine that is down is news.
+    """
+    # The head of the queue is a running Workflow if there is one, or else the one that has been pending longest.
+    run = min(runs, key=lambda run: (run.is_pending, run.last_activity_at))
+    record = record or RequestRecord()
+    if run.is_queued_for_semaphore:
+        return _unwatched_run_notice(poll, run, record)
+
+    last_run = lease_state.last_run
+    # A run that was queued has had its turn only since the last poll of the run before it.
+    idle_since = max(run.last_activity_at, last_run.recorded_at) if last_run else run.last_activity_at
+    if last_run and last_run.run_uid == run.uid:
+        state = "has stopped polling"
+        is_supervising = last_run.exit is None
+        timeout = MAX_LEASE_SILENCE if is_supervising else _START_GRACE
+    else:
+        state = "has not begun to supervise the rollout"
+        timeout = _START_GRACE
+    idle_time = poll.snapshot.server_time - idle_since
+    if idle_time < timeout:
+        return _unwatched_run_notice(poll, run, record) if idle_time >= MAX_LEASE_SILENCE else None
+
+    text = f"run {run.name} {state}; it has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
+    problems = find_machine_problems(poll)
+    if problems:
+        text += f"; {describe_problems(problems, record)}"
+    stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
+    remedies: tuple[Remedy, ...] = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
+    if problems:
+        remedies += down_machine_remedies(poll)
+    return BackstopNotice(
+        f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),), causes=tuple(problems)
+    )
+
+
+def _unwatched_run_notice(poll: Poll, run: UnfinishedRun, record: RequestRecord) -> BackstopNotice | None:
+    problems = find_machine_problems(poll)
+    if not problems:
+        return None
+    text = f"{describe_problems(problems, record)}; run {run.name} waits, and no pod of it watches the cluster"
+    finding = Finding(rule="", text=text, remedies=down_machine_remedies(poll))
+    return BackstopNotice(f"unwatched {run.uid}", (finding,), causes=tuple(problems))
+
+
+def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None:
+    """Return a notice if a machine is down during a stop that holds no work, which `waiting_work_notice` leaves out."""
+    if not has_lasting_effect(poll, record) or _has_just_been_stopped(poll, record):
+        return None
+    problems = find_machine_problems(poll)
+    if not problems:
+        return None
+    text = f"{describe_problems(problems, record)}; the cluster's rollouts are stopped, so no run starts by itself"
+    finding = Finding("stopped", text, remedies=(commands.inspect_machines_remedy(poll), commands.explain_remedy(poll)))
+    return BackstopNotice(stop_topic(poll.snapshot), (finding,), causes=tuple(problems))
+
+
+def _has_just_been_stopped(poll: Poll, record: RequestRecord) -> bool:
+    return record.stopped_at is not None and abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE
+
+
+class _IdleState(NamedTuple):
+    """Why no run is active, such as "the last run failed", and the topic of the notice that says so."""
+
+    topic: str
+    reason: str
+
+
+class _NextRun(NamedTuple):
+    """The run that an operator could start now, and what its preflight would say."""
+
+    poll: Poll
+    needs_acknowledgement: bool  # of the last run's failure
+    can_start: bool
+    findings: tuple[Finding, ...]
+
+
+def waiting_work_notice(
+    poll: Poll, record: RequestRecord, lease_state: LeaseState, *, has_trigger: bool = True
+) -> BackstopNotice | None:
+    """Return a notice about work that no run is going to do, or None if it is too early for one.
+
+    The backstop sends this notice if no run is active and it starts none itself. The notice says why the rollout is
+    idle and what is left. It suggests a new run only if that run would pass its preflight.
+    """
+    workload_problems = find_workload_problems(poll, record)
+    problems = find_machine_problems(poll) | workload_problems
+    is_stopped = bool(held_pools(poll, record))
+    if _may_start_soon(poll, record) and not problems and not is_stopped:
+        return None
+    if problems and _has_just_been_stopped(poll, record):
+        return None
+
+    next_run = _predict_next_run(poll, lease_state, pools_to_resume(poll, record))
+    idle_state = _describe_idle_state(poll, record, next_run)
+    replacement_texts = _describe_open_replacements(poll)
+
+    # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
+    is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
+    if is_stopped:  # a person continues the rollout that was stopped, but a later commit still has its turn
+        is_same_rollout = record.request is not None and are_specs_unchanged(record.request, poll.snapshot)
+        is_new_change = not (is_same_rollout and is_all_work_stopped(poll, record))
+    awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
+    is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
+    if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:
+        return None  # a failed read pages only after `stuckAfter`
+
+    is_whole = are_all_available(poll) and not workload_problems
+    ended_causes = announced_causes(record) if is_whole and next_run.can_start else ()
+    reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
+    if problems:
+        reason = f"{describe_problems(problems, record)}; {reason}"
+    elif ended_causes and idle_state.topic != RECOVERED_TOPIC:
+        is_refusal_over = all(cause.startswith(_REFUSED) for cause in ended_causes)
+        reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
+
+    text = "; ".join(filter(None, (reason, _summarize_work(poll, replacement_texts))))
+    remedies = _suggest_remedies(poll, record, next_run, is_stopped=is_stopped)
+    if workload_problems:
+        remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
+    elif awaits_turn:
+        remedies = (commands.explain_remedy(poll),)
+        next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
+    finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
+    causes = (*problems, *_refusal_causes(next_run))
+    findings = (with_blocked_sync_advice(poll, finding) if is_new_change else finding, *next_run.findings)
+    if is_stopped and problems:  # ending the stop must not pass for the remedy of a machine
+        findings = tuple(without_ordinary_run(poll, finding) for finding in findings)
+    findings = findings_with_start(poll, predict_start(poll, record, lease_state), findings)
+    is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
+    return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
+
+
+def _without_new_run(finding: Finding) -> Finding:
+    return replace(finding, remedies=tuple(remedy for remedy in finding.remedies if not remedy.only_starts_a_run))
+
+
+def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result | None = None) -> BackstopNotice:
+    """Return what counts as announced by a run's last notification. `poll` is None if the Cluster was unreadable."""
+    if poll is None:
+        return BackstopNotice(ENDED_TOPIC, ())
+    causes: list[str] = []
+    if result is None or not is_quiet_stop(poll, result):  # otherwise nobody was paged about the machines
+        causes += find_machine_problems(poll)
+        if is_cluster_unreachable(poll.snapshot):
+            causes.append(UNREACHABLE_CAUSE)
+    causes += _refusal_causes(_predict_next_run(poll, lease_state))
+    causes += [workloads_cause(name) for name, wait in poll.run_state.broken_workloads.items() if wait.urgent]
+    topic = stop_topic(poll.snapshot) if result and result.is_stop else ENDED_TOPIC
+    return BackstopNotice(topic, (), causes=tuple(causes))
+
+
+def _refusal_causes(next_run: _NextRun) -> list[str]:
+    """Return the rules that would refuse the next run, other than for an unavailable machine."""
+    if next_run.can_start:
+        return []
+    poll = next_run.poll
+    refusals = next_run.findings if are_all_available(poll) else check_configuration(poll)
+    return [f"{_REFUSED} {refusal.rule}" for refusal in refusals]
+
+
+def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
+    """Return whether the change is so recent that the trigger or a person may still start a run for it."""
+    if is_before(record.waiting_since, record.baseline_at):
+        return False
+    snapshot = poll.snapshot
+    waiting_since = record.waiting_since or snapshot.server_time
+    waiting_time = snapshot.server_time - waiting_since
+    return not have_specs_settled(snapshot) and waiting_time < _START_GRACE
+
+
+def _predict_next_run(poll: Poll, lease_state: LeaseState, pools: tuple[str, ...] = ()) -> _NextRun:
+    """Evaluate preflight for a run that covers the work left, and acknowledges any failure of the last run."""
+    needs_acknowledgement = any(check_last_run(poll, lease_state))
+    arguments = {
+        "acknowledge": needs_acknowledgement,
+        "repair": False,
+        "repair_machines": (),
+        "replace_machine": "",
+    }
+    next_poll = replace(
+        poll, parameters=poll.parameters.with_scope(scope_for_next_run(poll), pools).model_copy(update=arguments)
+    )
+    result = preflight(next_poll, lease_state, newer_run=None, holder=None)
+    return _NextRun(next_poll, needs_acknowledgement, can_start=result.exit is Exit.DONE, findings=result.findings)
+
+
+def _describe_idle_state(poll: Poll, record: RequestRecord, next_run: _NextRun) -> _IdleState:
+    """Say why no run is active. Each topic has its own reminders, so a change of topic is announced at once."""
+    if next_run.needs_acknowledgement and next_run.can_start and are_all_available(poll):
+        return _IdleState(RECOVERED_TOPIC, "the last run failed, and all machines are available again")
+    if record.run_ending is Ending.HOLD and poll.snapshot.cluster.hold_annotation is None:
+        return _IdleState(RECOVERED_TOPIC, "the hold annotation is gone, and no run continues the rollout")
+
+    if stop_text := describe_stop(poll, record):
+        return _IdleState(stop_topic(poll.snapshot), stop_text)
+    if record.run_ending in _ENDING_TEXTS:
+        have_specs_changed = record.request is not None and not are_specs_unchanged(record.request, poll.snapshot)
+        is_announced_by_run = not have_specs_changed or record.run_ending is Ending.CHANGED
+        topic = ENDED_TOPIC if is_announced_by_run else HELD_TOPIC
+        return _IdleState(topic, _ENDING_TEXTS[record.run_ending])
+
+    if poll.parameters.enforce:
+        return _IdleState(HELD_TOPIC, "a change waits for a run")
+    return _IdleState(HELD_TOPIC, "no run watches the rollout")
+
+
+def _describe_open_replacements(poll: Poll) -> list[str]:
+    """Describe the open replacements that may not complete without a run, and what the rollout has broken."""
+    is_whole = are_all_available(poll)
+    descriptions = []
+    for replacement in replacements_to_finish(poll):
+        if not replacement.removal_started_at:
+            continue
+        if needs_run_to_complete(poll, replacement) or not is_whole:
+            descriptions.append(f"{replacement} waits for {replacement.wait_message}")
+    baseline = rollout_baseline(poll)
+    if baseline and baseline.owed_names:
+        descriptions.append(describe_owed(baseline))
+    return descriptions
+
+
+def _summarize_work(poll: Poll, replacement_texts: list[str]) -> str:
+    work_left = describe_work_left(poll, poll.scopes_with_pools)
+    details = (join_truncated(replacement_texts), *work_left, describe_due_expiry(poll))
+    return "; ".join(filter(None, details))
+
+
+def _suggest_remedies(poll: Poll, record: RequestRecord, next_run: _NextRun, *, is_stopped: bool) -> tuple[Remedy, ...]:
+    explain_remedy = commands.explain_remedy(poll)
+    if is_stopped and (repairs := offered_repair_runs(poll)):  # an ordinary run would roll out what the stop holds
+        offered = collect_remedies(next_run.findings)
+        return (*(repair for repair in repairs if not repair.is_last_resort and repair not in offered), explain_remedy)
+    if not next_run.can_start:
+        return (explain_remedy,)
+
+    remedies = []
+    if is_stopped and _describe_open_replacements(poll) and not is_left_to_next_run(poll):
+        remedies.append(safe_remedy(FINISH_MACHINE_TEXT, commands.cli(poll, "stop", "--after-machine")))
+    # Do not suggest acknowledging a failure while a machine is down: the cause may be a bad commit, not a slow host.
+    if are_all_available(poll) or not next_run.needs_acknowledgement:
+        remedies.append(new_run_remedy(commands.submit(next_run.poll), text=_describe_wider_run(poll, record)))
+    return (*remedies, explain_remedy)
+
+
+def _describe_wider_run(poll: Poll, record: RequestRecord) -> str:
+    """Return the text for an ordinary run that could be mistaken for a repeat of a failed repair or `--replace`."""
+    has_repair_failed = record.request is not None and record.request.is_repair and record.run_ending is Ending.FAILED
+    is_wider = has_repair_failed and any(machine.outdated_reasons for machine in poll.snapshot.machines)
+    return "to roll out the pending change, which also replaces healthy machines, start a run" if is_wider else ""

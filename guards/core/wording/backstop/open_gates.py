@@ -1,0 +1,39 @@
+"""The backstop's reminder of an override that never expires, and that therefore also admits later commits."""
+
+from datetime import timedelta
+
+from guards.core.gate.machines.accounting import active_overrides
+from guards.core.permits import DEFAULT_OVERRIDE_LIFETIME, Override
+from guards.core.poll import Poll
+from guards.core.requests.reminders import BackstopNotice
+from guards.core.verdict import Finding
+from guards.core.wording import commands
+from guards.shared.messages.remedies import Purpose, multi_command_remedy
+from guards.shared.messages.text import printable
+
+_MAX_NOTE_LENGTH = 200  # the finding quotes free text from whoever opened the gate
+
+
+def endless_override_notice(poll: Poll) -> BackstopNotice | None:
+    """Return a reminder of the overrides without an end that are older than an ordinary one can get, or None.
+
+    A person has chosen this state, so it pages nobody.
+    """
+    endless = [override for override in active_overrides(poll.snapshot) if override.expires_at is None]
+    overdue = [override for override in endless if _age(override, poll) >= DEFAULT_OVERRIDE_LIFETIME]
+    if not overdue:
+        return None
+
+    command = commands.cli(poll, "gate close")
+    close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
+    findings = []
+    for override in overdue:
+        note = printable(f"{override.created_by}: {override.reason}", _MAX_NOTE_LENGTH)
+        text = f"its override has no end, so machines can go without a run or a check; opened by {note}"
+        findings.append(Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,)))
+    return BackstopNotice("override", tuple(findings), is_deliberate=True, repeats_daily=True)
+
+
+def _age(override: Override, poll: Poll) -> timedelta:
+    """Return the override's age. One that was written by hand may have no time, and then counts as old."""
+    return poll.snapshot.server_time - override.created_at if override.created_at else timedelta.max

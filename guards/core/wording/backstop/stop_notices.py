@@ -1,0 +1,78 @@
+"""What the backstop announces about a stop: each commit that it holds, and the successors that no run watches."""
+
+from guards.core.gate.replacements.baselines import (
+    build_comparison,
+    describe_regressions,
+    latest_reading,
+)
+from guards.core.gate.replacements.hooks import find_successor
+from guards.core.gate.replacements.records import open_replacements
+from guards.core.model import Pool, Snapshot
+from guards.core.poll import Poll, timestamp_age
+from guards.core.replacements import Replacement
+from guards.core.request_record import STOP_TOPIC_PREFIX, Ending, RequestRecord, fingerprint
+from guards.core.requests.stops import held_pools
+from guards.core.workloads import BaselineComparison
+from guards.parameters import Scope
+
+_SPEC_PART_LENGTH = 12  # topics are stored, so another length would look like a commit
+
+
+def machine_spec(snapshot: Snapshot, pool: Pool) -> dict[str, str]:
+    """Return what the pool's machines are to become, by part. Neither a restore nor a scaling changes that."""
+    parts = pool.spec_parts or {"template": pool.template_fingerprint}
+    spec = {"version": pool.version} | {name: value[:_SPEC_PART_LENGTH] for name, value in parts.items()}
+    topology = snapshot.cluster.topology
+    follows_topology = pool.pending_upgrade_message or pool.scope is Scope.CONTROL_PLANE
+    if topology and follows_topology and pool.version != topology.version:
+        spec["upgrade"] = topology.version  # which a ClusterClass is yet to give the pool
+    return spec
+
+
+def stop_topic(snapshot: Snapshot) -> str:
+    """Return the topic of a stopped rollout. It changes with each commit to the machines, which is thus news."""
+    parts = []
+    for pool in snapshot.pools:
+        # An autoscaler changes `replicas` often. Only a scale-down that has not happened can be held.
+        is_shrinking = sum(not machine.deleting_since for machine in snapshot.machines_in_pool(pool)) > pool.replicas
+        parts.append(f"{pool.reference} {sorted(machine_spec(snapshot, pool).items())} {is_shrinking}")
+    return STOP_TOPIC_PREFIX + fingerprint(*sorted(parts))
+
+
+def workloads_cause(successor_name: str) -> str:
+    return f"workloads {successor_name}"
+
+
+def due_comparisons(poll: Poll, record: RequestRecord) -> tuple[BaselineComparison, ...]:
+    """Return the comparisons of workloads that a stop has left out, and that should pass by now."""
+    comparisons = (build_comparison(poll, replacement) for replacement in _unwatched_replacements(poll, record))
+    return tuple(filter(None, comparisons))
+
+
+def find_workload_problems(poll: Poll, record: RequestRecord) -> dict[str, str]:
+    """Describe each successor of a stopped rollout whose workloads are not known to work, by cause."""
+    problems = {}
+    for replacement in _unwatched_replacements(poll, record):
+        name = replacement.successor_name
+        reading = latest_reading(poll, replacement)
+        if reading is None or reading.error:
+            problems[workloads_cause(name)] = f"the workloads of {name} cannot be read"
+        elif reading.regressions:
+            problems[workloads_cause(name)] = (
+                f"the workloads of {name} fail ({describe_regressions(reading.regressions)})"
+            )
+    return problems
+
+
+def _unwatched_replacements(poll: Poll, record: RequestRecord) -> list[Replacement]:
+    """Return the replacements whose workloads have had `stuckAfter` to start, as a run would give them."""
+    if record.run_ending is not Ending.STOPPED and not held_pools(poll, record):
+        return []
+    replacements = []
+    for replacement in open_replacements(poll):
+        successor = find_successor(poll, replacement)
+        if successor is None or build_comparison(poll, replacement) is None:
+            continue
+        if timestamp_age(successor.ready_since or successor.created_at, poll) >= poll.parameters.stuck_after:
+            replacements.append(replacement)
+    return replacements

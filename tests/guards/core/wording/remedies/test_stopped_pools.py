@@ -1,0 +1,77 @@
+"""Advice says so if its run would end a stop."""
+
+import pytest
+
+from guards.core.observations import Stop
+from guards.core.undone import CONTINUE_ROLLOUT_TEXT
+from guards.core.verdict import Finding
+from guards.core.wording import commands
+from guards.core.wording.remedies.stopped_pools import (
+    SUCCESSOR_SPEC_TEXT,
+    pools_held_by_stop,
+    stop_outlasts_commit,
+    successor_note,
+    with_stop_warnings,
+    without_ordinary_run,
+)
+from guards.shared.messages.remedies import Step, new_run_remedy, safe_remedy
+from tests.support.core.builders import CP, WORKERS
+from tests.support.gate.faults import during
+from tests.support.gate.polls import NEW, OLD, cases, pool_of
+
+STOPPING, WORKERS_STOPPED = {"is_stopping": True}, {"recorded_stop": Stop((WORKERS,))}
+STOPPED, GOING = during(cp=OLD, workflow=STOPPING), during(cp=OLD)
+RUN = new_run_remedy(commands.submit(STOPPED))
+REPAIR = new_run_remedy(commands.submit(STOPPED, "--repair"))
+
+
+@pytest.mark.parametrize(
+    ("facts", "names"),
+    **cases({
+        "the run is stopping": ({"workflow": STOPPING}, ["cp", "w"]),
+        "one scope is stopped": ({"workflow": WORKERS_STOPPED}, ["w"]),
+        "it is up to date": ({"workflow": WORKERS_STOPPED, "w": NEW}, []),
+        "nothing is stopped": ({}, []),
+        "watch mode": ({"workflow": STOPPING, "enforce": False, "preconditions": ""}, []),
+    }),
+)  # fmt: skip
+def test_stop_holds_its_pools_that_have_a_machine_to_remove(facts, names):
+    poll = during(cp=OLD, **facts)
+    assert [pool.name for pool in pools_held_by_stop(poll)] == names
+    note = successor_note(poll, pool_of(poll, "w"))
+    assert SUCCESSOR_SPEC_TEXT in note if names else note == ""
+
+
+@pytest.mark.parametrize(
+    ("workflow", "remedy", "outlasts"),
+    [
+        (STOPPING, None, True),
+        ({"recorded_stop": Stop((CP,))}, None, True),
+        (WORKERS_STOPPED, None, False),
+        ({}, safe_remedy("stop the run", commands.cli(GOING, "stop")), True),
+        ({}, RUN, False),
+    ],
+)
+def test_commit_to_the_control_plane_stays_held_by_a_stop_that_exists_or_is_advised(workflow, remedy, outlasts):
+    assert stop_outlasts_commit(during(workflow=workflow), remedy) is outlasts
+
+
+def test_remedy_that_only_starts_an_ordinary_run_is_left_out():
+    kept = (REPAIR, new_run_remedy(RUN.command, Step("edit the config file")), safe_remedy("revert"))
+    assert without_ordinary_run(STOPPED, Finding("stopped", "stopped", remedies=(RUN, *kept))).remedies == kept
+
+
+@pytest.mark.parametrize(
+    ("remedy", "names"),
+    [
+        (RUN, ["cp", "w"]),
+        (new_run_remedy(commands.submit(STOPPED, scope=WORKERS)), ["w"]),
+        (REPAIR, []),
+        (new_run_remedy(RUN.command, text=CONTINUE_ROLLOUT_TEXT), []),
+    ],
+)
+def test_run_that_ends_a_stop_names_the_pools_that_it_rolls_out_until_the_stop_is_over(remedy, names):
+    (warned,) = with_stop_warnings(STOPPED, [remedy])
+    assert warned.text.startswith(remedy.text)
+    assert [pool.name for pool in STOPPED.snapshot.pools if str(pool) in warned.text] == names
+    assert with_stop_warnings(GOING, [warned]) == (remedy,)

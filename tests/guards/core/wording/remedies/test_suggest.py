@@ -1,0 +1,121 @@
+"""A printed remedy destroys nothing that its message does not name."""
+
+import pytest
+
+from guards.core.verdict import Finding
+from guards.core.wording.remedies.manual_repairs import find_blocked_repairs, manual_delete_remedy
+from guards.core.wording.remedies.other_runs import stop_run_step
+from guards.core.wording.remedies.repair_attempts import RepairAttempt, attempt_as_remedy
+from guards.core.wording.remedies.suggest import suggest_remedies
+from guards.core.wording.reports.gate_summary import summarize_gate
+from guards.shared.check_specs import encode_checks
+from guards.shared.messages.remedies import Risk
+from guards.shared.messages.sentences import format_findings, format_with_remedies
+from tests.support.core.builders import after
+from tests.support.gate.polls import STATES, cases, machine_of, make_poll, permit, pool_of, record
+from tests.support.rollouts.checked import CHECK
+
+ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
+MARK, UNMARK = ANNOTATE.format("w-3", "=true"), ANNOTATE.format("w-1", "-")
+LOST_HOST = {
+    "the others are healthy": ("new new new+hostless", []),
+    "it is marked already": ("new+degraded new new+hostless+marked", []),
+    "the gate holds the scale-down": ("new+degraded old new+hostless", []),
+    "a worker has disk pressure": ("new+degraded new new+hostless", [MARK]),
+    "a worker reboots": ("new+rebooting new new+hostless", [MARK]),
+    "a worker is marked": ("new+marked new new+hostless", [MARK, UNMARK]),
+    "a year-old worker ties with it": ("new+ancient new new+hostless", [MARK]),
+}
+
+
+@pytest.mark.parametrize(("workers", "annotations"), **cases(LOST_HOST))
+def test_lost_host_is_scaled_away_only_once_its_machine_is_certain_to_go(workers, annotations, monkeypatch):
+    monkeypatch.setitem(STATES, "ancient", {"created_at": after(-365 * 86_400)})
+    poll = make_poll(w=workers, w_pool={"deletion_order": "Oldest"})
+    steps = next(
+        each.steps for each in suggest_remedies(poll) if any("set replicas" in step.text for step in each.first)
+    )
+    scaling = next(place for place, step in enumerate(steps) if "set replicas of MachineDeployment w to 2" in step.text)
+    assert [step.command for step in steps[:scaling]] == annotations
+    assert ("may take a worker with data (w-1)" in format_with_remedies("", suggest_remedies(poll))) == bool(
+        annotations
+    )
+
+
+@pytest.mark.parametrize("state", ["new+degraded", "new+broken", "old+broken"])
+def test_deleting_the_only_control_plane_machine_is_never_offered(state):
+    poll = make_poll(cp=state, cp_pool={"replicas": 1, "etcd_healthy": False})
+    text = " ".join([format_with_remedies("", suggest_remedies(poll)), *map(str, find_blocked_repairs(poll))])
+    assert "delete machine" not in text
+    assert "cp-1 is the only control-plane machine" in text
+
+
+def test_etcd_is_checked_only_through_the_machines_that_can_be_reached():
+    poll = make_poll(cp="old+degraded new new+hostless", cp_pool={"provider": "talos"})
+    assert manual_delete_remedy(poll, poll.snapshot.machines[0], "if").commands[0] == "talosctl -n cp-2 etcd status"
+
+
+def test_deleting_the_only_machine_that_has_joined_is_never_offered():
+    poll = make_poll(cp="old+degraded new+hostless new+hostless")
+    remedy = manual_delete_remedy(poll, poll.snapshot.machines[0], "if")
+    assert remedy.commands == ()
+    assert "cp-1 is the only control-plane machine that has joined" in remedy.text
+
+
+def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
+    (override,) = (
+        each for each in suggest_remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command
+    )
+    assert override.loss is Risk.DATA
+    assert "can lose its data" in override.text
+
+
+def test_etcd_of_kubeadm_is_checked_without_talosctl():
+    poll = make_poll(cp="old+degraded new new", cp_pool={"provider": "kubeadm"})
+    checks = manual_delete_remedy(poll, poll.snapshot.machines[0], "if").first
+    assert [check.command for check in checks] == ["", ""]
+
+
+def test_repair_run_stops_the_active_run_once_and_a_retry_does_not():
+    run_state = {"last_copy_names": frozenset({"w-1"})}
+    poll = make_poll(
+        w="old+broken old old", records=[record("w", "w-1")], checks=encode_checks([CHECK]), run_state=run_state
+    )
+    runs = [remedy for remedy in suggest_remedies(poll, active=True) if remedy.ends_with_a_run]
+    assert [run.first.count(stop_run_step(poll)) for run in runs] == [1, 0]
+
+
+def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
+    poll = make_poll(w="old+off+marked old+off old", repair=True)
+    attempt = RepairAttempt(pool_of(poll, "w"), (machine_of(poll, "w-1"),), marks_targets=True)
+    assert attempt_as_remedy(poll, attempt).steps[0].text.startswith("if the data of w-1 exists elsewhere")
+
+
+@pytest.mark.parametrize(
+    ("facts", "status"),
+    [({"missing": "it is gone"}, "gets no permit"), ({"cp_pool": {"ungated_reason": "no hook"}}, "goes next")],
+)
+def test_machine_goes_next_with_an_ungated_provider_but_not_without_a_rollout_permit(facts, status):
+    assert f"cp-1 {status}: " in summarize_gate(make_poll(cp="old old old", **facts))
+
+
+def test_marking_a_failed_machine_is_not_called_harmless():
+    """The mark makes it the next to be wiped, and its disks may have the last copy of some data."""
+    poll = make_poll(w="old+marked old old+broken")
+    (finding,) = find_blocked_repairs(poll)
+    (remedy,) = finding.remedies
+    assert [step.command for step in remedy.steps] == [UNMARK, MARK]
+    assert remedy.loss is Risk.DATA
+
+
+@pytest.mark.parametrize("members", ["old+broken old old", "old+broken old+broken old", "new+broken new new new"])
+@pytest.mark.parametrize("permits", [[], [permit("cp-1", granted_at=after(-200))]])
+def test_manual_delete_is_offered_once_and_keeps_its_condition_about_data(members, permits):
+    poll = make_poll(cp=members, cp_pool={"etcd_healthy": False}, permits=permits)
+    details = list(find_blocked_repairs(poll))
+    message = format_findings([Finding("", "no progress", remedies=suggest_remedies(poll)), *details])
+    log = " ".join(finding.text_with_remedies for finding in details)
+    for output in (message, log):
+        assert output.count("delete machines.cluster.x-k8s.io cp-1") == 1
+        assert output.count("delete machines.cluster.x-k8s.io") == members.count("broken")
+        assert output.count("its data exists elsewhere, check") == members.count("broken")
