@@ -105,7 +105,7 @@ class Poll(Memoizing):
 
     def is_stopped(self, pool: Pool) -> bool:
         """Return whether an earlier stop keeps this run from rolling out the pool."""
-        return self.run_state.workflow.earlier_stop.holds(pool)
+        return self.run_state.workflow.binding_stop.holds(pool)
 
     def is_unrequested(self, pool: Pool) -> bool:
         """Return whether the pool waits for `submit`: a `--pool` run has left it, or the trigger has no claim to it."""

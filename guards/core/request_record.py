@@ -11,11 +11,11 @@ The record is immutable, and each `with_*` function returns a changed copy. For 
 
 1. A commit raises the control plane's `metadata.generation` to 7, and the trigger starts a run. `with_request` records
    the run, and `with_generation` marks 7 as handled, so that a repeated event does not begin the rollout again.
-2. The run loses its pod, and `with_ending` records LOST_POD. The backstop may continue with a new run, which replaces
-   the request. It would not if a person had stopped the run, which `with_stop` records.
+2. The run loses its pod, and its ending is recorded as LOST_POD. The backstop may continue with a new run, which
+   replaces the request. It would not if a person had stopped the run.
 3. Once nothing is left to do, the backstop clears the request by passing None to `with_request`.
 
-A stop is kept apart from the request, and outlasts it until `without_stop` lifts it for a person's run.
+A stop is kept apart from the request, and outlasts it. Only `guards.core.stops` begins or ends one.
 """
 
 import hashlib
@@ -26,8 +26,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
-from guards.core.observations import Stop
-from guards.parameters import SCOPES, Scope
+from guards.parameters import Scope
 from guards.shared.stored import stored_as
 
 # The notification topics that concern one request, alone or as a topic's first word. A new request clears them.
@@ -119,6 +118,22 @@ class RolloutRequest:
     """Whether the rollout replaces or updates control-plane machines, or has done so before this run."""
     is_continuation: bool = False
     """Whether it is a triggered run that may take workers only because an earlier request has asked for their specs."""
+
+    @property
+    def is_persons_rollout(self) -> bool:
+        """Whether a person has asked to roll out its pools: it is neither automatic nor a kind of repair."""
+        return not (self.submission.origin.is_automatic or self.is_repair)
+
+
+@dataclass(frozen=True, slots=True)
+class Stop:
+    """The scopes whose rollout a person has stopped. It holds their pools at any spec, also those that are added."""
+
+    scopes: tuple[Scope, ...] = ()
+    ended_pool_uids: tuple[str, ...] = ()  # the pools in those scopes that a person's run has named since
+
+    def holds(self, pool: Pool) -> bool:
+        return pool.scope in self.scopes and pool.uid not in self.ended_pool_uids
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -231,51 +246,14 @@ def with_request(record: RequestRecord, snapshot: Snapshot, request: RolloutRequ
     )
 
 
-def stopped_pools(record: RequestRecord, snapshot: Snapshot) -> list[Pool]:
-    """Return the pools that are stopped now, whether or not they have machines to replace."""
-    return [pool for pool in snapshot.pools if record.stop.holds(pool)]
-
-
-def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
-    """Record that a person has stopped the rollout at this time."""
-    at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
-    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=Stop(scopes=SCOPES))
-
-
-def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
-    """Return whether a Workflow was created before the latest stop. Within one second, the stop counts as later."""
-    return record.stopped_at is not None and created_at <= record.stopped_at
-
-
-def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
-    """End the stop of the pools in `scope`."""
-    kept = tuple(stopped for stopped in record.stop.scopes if scope not in (Scope.ALL, stopped))
-    return replace(record, stop=Stop(kept, record.stop.ended_pool_uids if Scope.WORKERS in kept else ()))
-
-
-def without_stop_of(record: RequestRecord, pool: Pool) -> RequestRecord:
-    """End the stop of one pool."""
-    if pool.scope is Scope.CONTROL_PLANE:
-        return without_stop(record, Scope.CONTROL_PLANE)
-    if not record.stop.holds(pool):
-        return record
-    return replace(record, stop=replace(record.stop, ended_pool_uids=(*record.stop.ended_pool_uids, pool.uid)))
-
-
-def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
-    """Record how the Workflow with the UID `run` has ended. For a stop, `at` is when a person asked for it."""
-    is_requested = is_request_of_run(record, run)
-    if ending is not Ending.STOPPED:
-        is_final = record.run_ending is Ending.STOPPED
-        return replace(record, run_ending=ending) if is_requested and not is_final else record
-    if predates_stop(record, at) and not (is_requested and record.run_ending is None):
-        return record  # this stop is recorded already, and a later run may have ended it
-    return with_stop(record, max(at, record.stopped_at or at))  # also before the run has recorded its request
-
-
 def is_request_of_run(record: RequestRecord, run: str) -> bool:
     """Return whether the recorded request belongs to the Workflow with the UID `run`."""
     return record.request is not None and record.request.submission.uid == run
+
+
+def request_of_run(record: RequestRecord, run: str) -> RolloutRequest | None:
+    """Return the recorded request if it belongs to the Workflow with the UID `run`."""
+    return record.request if is_request_of_run(record, run) else None
 
 
 def with_notification(record: RequestRecord, topic: str, at: datetime) -> RequestRecord:

@@ -13,8 +13,8 @@ from datetime import UTC, datetime
 from typing import Any, Literal, NamedTuple
 
 from guards.core import model
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.poll import is_ready
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import ANY_LABELS, CLUSTER, LEASE, ROLLOUT_PERMIT, TALOS_CONFIG, WORKFLOW_TEMPLATE_KIND, Kind

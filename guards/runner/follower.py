@@ -29,8 +29,8 @@ from guards.kube.argo.run_result import (
     reword_if_stopped,
 )
 from guards.kube.argo.run_status import is_suspended
+from guards.kube.argo.shutdowns import was_removed_from_queue
 from guards.kube.argo.step_results import read_steps
-from guards.kube.argo.stops import was_removed_from_queue
 from guards.kube.argo.synchronization import QueuePeriod, in_queue_since
 from guards.kube.errors import NotFound, Unreachable
 from guards.kube.fields import get_str

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 from guards.core.observations import QueuedRun
 from guards.core.poll import Poll
-from guards.core.rollout.rules.stopping import may_make_way
+from guards.core.rollout.rules.between_machines import may_make_way
 from guards.core.rounds import WORKFLOW_FULL_KEY, RoundsStatus
 from guards.core.verdict import Finding, Verdict
 from guards.core.wording import commands
@@ -26,7 +26,7 @@ from guards.kube.argo.run_status import (
     is_suspended,
     not_running_reason,
 )
-from guards.kube.argo.stops import is_unattended, not_rolling_reason, takes_no_machine
+from guards.kube.argo.shutdowns import is_unattended, not_rolling_reason, takes_no_machine
 from guards.kube.argo.unstarted import explain_unstarted_pods
 from guards.kube.errors import Forbidden, KubeError
 from guards.kube.ports import ManagementCluster, Object

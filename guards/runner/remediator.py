@@ -38,7 +38,7 @@ from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
-from guards.kube.argo.stops import not_rolling_reason
+from guards.kube.argo.shutdowns import not_rolling_reason
 from guards.kube.capi.events import emit_remediation_event
 from guards.kube.capi.marks import recheck_before_remediation
 from guards.kube.errors import Conflict, Forbidden, Invalid, KubeError

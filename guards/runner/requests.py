@@ -2,36 +2,38 @@
 
 The record is stored in the Cluster's Lease. Trigger events can be repeated, for example after an operator has stopped a
 run. From the record, a new run can tell whether somebody has asked for it, and is then *admitted*, or whether it only
-repeats an earlier request, and is *declined*. `guards.core.requests` decides, and this module does the I/O.
+repeats an earlier request, and is *declined*. `guards.core.requests` and `guards.core.stops` decide, and this module
+does the I/O.
 """
 
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.poll import Poll
-from guards.core.request_record import (
-    Ending,
-    Origin,
-    RequestRecord,
-    is_request_of_run,
-    predates_stop,
-    with_ending,
-    with_stop,
-)
+from guards.core.request_record import Origin, RequestRecord, is_request_of_run
 from guards.core.requests.admission import (
     decline_unrequested_run,
     record_admitted_run,
     record_declined_run,
     refuse_retried_run,
     refuse_run_from_before_stop,
+    with_ending,
 )
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.reminders import BackstopNotice, with_delivery
+from guards.core.stops.beginning import (
+    with_corrected_stop_time,
+    with_deleted_run,
+    with_stop,
+    with_stopped_run,
+    with_terminated_run_ahead,
+    with_vanished_run,
+)
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Result, collect_remedies
 from guards.core.wording.remedies.other_runs import findings_with_start
-from guards.core.wording.remedies.stopped_pools import pools_held_by_stop
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.backstop import (
@@ -44,7 +46,7 @@ from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.queued_runs import find_last_termination
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.stops import is_retried, is_shut_down, read_end_of_wait, read_sequence_start, read_stop_time
+from guards.kube.argo.shutdowns import is_retried, is_shut_down, read_end_of_wait, read_sequence_start, read_stop_time
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
@@ -55,8 +57,6 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, AutomaticRuns, Parameters
 from guards.shared.messages.sentences import format_failure
 from guards.shared.naming import SUBMITTED_BY, WORKFLOW_SUBMITTER_PREFIX, lease_name
-
-_MAX_CLOCK_ERROR = timedelta(seconds=5)  # between two estimates of the API server's time
 
 
 def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: LastRun | None) -> Result | None:
@@ -77,7 +77,6 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
     backstop_created_at = None
     if submission.origin is Origin.TRIGGER:
         backstop_created_at = read_backstop_creation_time(cluster, parameters.workflow_namespace)
-    # A run that is terminated before its first pod starts cannot record that stop for the runs that wait behind it.
     terminated_at = (
         find_last_termination(cluster, parameters) if read_end_of_wait(workflow, _server_time(clock)) else None
     )
@@ -90,12 +89,10 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
         if is_retried(workflow, record):
             result = refuse_retried_run(poll)
             return record
-        if terminated_at and terminated_at >= submission.created_at and not predates_stop(record, terminated_at):
-            record = with_stop(record, terminated_at)
+        record = with_terminated_run_ahead(record, submission, terminated_at)
         result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
         result = result or refuse_run_from_before_stop(poll, record, submission, submitter_created_at)
-        if record.stopped_at and record.stopped_at > now + _MAX_CLOCK_ERROR:
-            record = replace(record, stopped_at=now)  # the clock was set back, and must not refuse the next run too
+        record = with_corrected_stop_time(record, now)
         if result:
             record = record_declined_run(poll, record, submission)
             # With the baseline, the next commit gets its run even if the backstop has made no pass yet.
@@ -127,9 +124,8 @@ def with_missed_ending(
 ) -> RequestRecord:
     """Add the ending of a run that had no `report` step.
 
-    Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit. Delete and Retry leave no
-    sign of how or when the run ended. That counts as a stop, since nothing shows that it was an accident. If the caller
-    is a run that has waited for the mutex, `waited_until` dates the stop, so that this run does not end it.
+    Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit. `waited_until` is when
+    the caller got the mutex, if it is a run that has waited for that.
     """
     if last_run and not (record.cluster_uid or record.stopped_at):
         workflow = _find_workflow(cluster, parameters, last_run.workflow_name, last_run.run_uid)
@@ -145,13 +141,13 @@ def with_missed_ending(
     workflow = _find_workflow(cluster, parameters, submission.name, submission.uid)
     if workflow is None or is_retried(workflow, record):
         last_held_at = _last_held_at(cluster, parameters, last_seen_at)
-        return with_ending(record, submission.uid, Ending.STOPPED, max(last_held_at, waited_until or last_held_at))
+        return with_vanished_run(record, submission.uid, last_held_at, waited_until)
 
     ended_at = get_time(workflow, "status", "finishedAt") or last_seen_at
     if get_str(workflow, "status", "phase") not in FINISHED_PHASES and not is_shut_down(workflow):
         return record
     if stopped_at := read_stop_time(workflow, default=ended_at):
-        return with_ending(record, submission.uid, Ending.STOPPED, stopped_at)
+        return with_stopped_run(record, submission.uid, stopped_at)
 
     run_parameters = parameters.model_copy(update={"workflow_name": submission.name, "workflow_uid": submission.uid})
     result = derive_run_result(workflow, run_parameters)
@@ -168,7 +164,7 @@ def _find_workflow(cluster: ManagementCluster, parameters: Parameters, name: str
 
 
 def _last_held_at(cluster: ManagementCluster, parameters: Parameters, last_seen_at: datetime) -> datetime:
-    """Return when a deleted run last renewed the Lease, so that a commit during the run counts as stopped too."""
+    """Return when a deleted run last renewed the Lease."""
     lease = cluster.get(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
     if not read_holder(lease):
         return last_seen_at
@@ -185,7 +181,7 @@ def record_ending(
     def add_ending(record: RequestRecord) -> RequestRecord:
         workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
         if stopped_at := read_stop_time(workflow, default=now):
-            return with_ending(record, parameters.workflow_uid, Ending.STOPPED, stopped_at)
+            return with_stopped_run(record, parameters.workflow_uid, stopped_at)
         if is_retried(workflow, record):
             return with_missed_ending(cluster, parameters, record, last_run, read_end_of_wait(workflow, now))
         return with_ending(record, parameters.workflow_uid, classify_ending(workflow, result, last_run, now), now)
@@ -201,12 +197,10 @@ def record_stop_after_signal(cluster: ManagementCluster, clock: Clock, parameter
 
     def add_stop(record: RequestRecord) -> RequestRecord:
         workflow = _find_workflow(cluster, parameters, parameters.workflow_name, parameters.workflow_uid)
-        stopped_at = None
-        if workflow is not None:
-            stopped_at = read_stop_time(workflow, default=_server_time(clock))
-        elif is_request_of_run(record, parameters.workflow_uid) and record.run_ending in (None, Ending.STOPPED):
-            stopped_at = _server_time(clock)
-        return with_ending(record, parameters.workflow_uid, Ending.STOPPED, stopped_at) if stopped_at else record
+        if workflow is None:
+            return with_deleted_run(record, parameters.workflow_uid, _server_time(clock))
+        stopped_at = read_stop_time(workflow, default=_server_time(clock))
+        return with_stopped_run(record, parameters.workflow_uid, stopped_at) if stopped_at else record
 
     _try_update_record(cluster, parameters, add_stop)
 

@@ -16,13 +16,13 @@ from guards.core.gate.machines.last_copies import last_copy_names
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.requests.stops import record_passed_preflight
 from guards.core.requests.workers import wait_for_provider
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState
+from guards.core.stops.ending import record_passed_preflight
 from guards.core.verdict import Decision, Finding, Result
 from guards.core.wording.reports.certificates import describe_due_expiry
 from guards.core.wording.reports.no_effect import unknown_pool_findings, unused_waiver_findings

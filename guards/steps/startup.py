@@ -12,7 +12,7 @@ from functools import partial
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.model import Snapshot
 from guards.core.observations import WorkflowState
-from guards.core.requests.stops import with_stops
+from guards.core.requests.limits import with_limits
 from guards.core.verdict import Result
 from guards.kube.access import CLUSTER, READ_VERBS, WORKFLOW, Kind
 from guards.kube.api.permissions import (
@@ -26,8 +26,8 @@ from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.shutdowns import is_unattended
 from guards.kube.argo.step_results import was_retried
-from guards.kube.argo.stops import is_unattended
 from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -168,7 +168,7 @@ def read_stops(environment: Environment, parameters: Parameters, poller: Poller,
     if not grants_permits(parameters):
         return state
     record = poller.call_with_retries(lambda: read_request_record(environment.cluster, parameters))
-    return with_stops(state, record, parameters)
+    return with_limits(state, record, parameters)
 
 
 def read_workflow_state(

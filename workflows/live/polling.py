@@ -24,7 +24,7 @@ from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
-from guards.core.requests.stops import with_stops
+from guards.core.requests.limits import with_limits
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
@@ -126,7 +126,7 @@ class SituationReader:
         run_state = _with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = _with_pinned_templates(run_state, snapshot, lease_state, run)
         run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
-        run_state = replace(run_state, workflow=with_stops(run_state.workflow, request_record, run_parameters))
+        run_state = replace(run_state, workflow=with_limits(run_state.workflow, request_record, run_parameters))
         run_state_with_timers = _with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)

@@ -24,8 +24,8 @@ from guards.kube.argo.history import count_replaced_machines, count_updated_mach
 from guards.kube.argo.hooks import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.nodes import STEP_NAMES, iter_step_pods, list_argo_nodes, nodes_by_id
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
+from guards.kube.argo.shutdowns import was_removed_from_queue
 from guards.kube.argo.step_results import StepResult, awaits_retry, has_failed_permanently, read_steps
-from guards.kube.argo.stops import was_removed_from_queue
 from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.argo.synchronization import find_blocking_workflow, in_queue_since
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
-from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.wording.phrases import format_count
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError

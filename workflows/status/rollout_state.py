@@ -8,13 +8,14 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.checks import is_routine_wait
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
-from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished, outdated_machines_in
+from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.verdict import Wait

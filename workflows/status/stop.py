@@ -14,14 +14,9 @@ from datetime import timedelta
 from guards.core.gate.machines.accounting import active_overrides, outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.request_record import (
-    RequestRecord,
-    fingerprint,
-    is_request_of_run,
-    with_generation,
-    with_stop,
-)
+from guards.core.request_record import RequestRecord, fingerprint, is_request_of_run
 from guards.core.rollout.rules.pause_commands import pause_commands
+from guards.core.stops.beginning import with_commanded_stop
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
@@ -94,7 +89,7 @@ def _record_stop(cluster: ManagementCluster, clock: Clock, situation: Situation)
 
     def add_stop(record: RequestRecord) -> RequestRecord:
         # The snapshot's time is too early: a run may have been created while the cluster was read.
-        return with_generation(with_stop(record, clock.now() + clock.server_ahead()), snapshot)
+        return with_commanded_stop(record, snapshot, clock.now() + clock.server_ahead())
 
     try:
         update_request_record(cluster, situation.poll.parameters, add_stop)

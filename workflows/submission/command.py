@@ -168,7 +168,7 @@ def _submit(
     sequence_started_at: str = "",
 ) -> Iterator[_Submission]:
     """Submit a run, and keep its connection open until the block ends."""
-    from guards.kube.argo.stops import read_sequence_start
+    from guards.kube.argo.shutdowns import read_sequence_start
     from workflows.submission import workflow as runs
     from workflows.submission.backend import select_argo_server
     from workflows.submission.preview import describe_new_run, resolve_pool_names

@@ -11,18 +11,20 @@ from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
 from guards.core.gate.holds.order import control_plane_run_holds
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, predates_stop, stopped_pools
-from guards.core.requests.stops import has_lasting_effect, without_stop_of_run
+from guards.core.request_record import RequestRecord
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.named_pools import check_pool_names, pools_left
-from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
+from guards.core.stops.ending import without_stop_of_run
+from guards.core.stops.pools import format_stop_time, has_lasting_effect, stopped_pools
+from guards.core.stops.runs import submitter_predates_stop
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.wording.phrases import format_count, join_truncated
 from guards.core.wording.remedies.stopped_pools import SUCCESSOR_SPEC_TEXT
@@ -129,7 +131,7 @@ def _describe_stop(
         record = with_missed_ending(client, parameters, record, lease_state.last_run)
     except KubeError as error:
         return [f"warning: cannot tell whether this run ends a stop: {error}"]
-    if record.stop.scopes and sequence_started_at and predates_stop(record, sequence_started_at):
+    if submitter_predates_stop(record, sequence_started_at):
         return ["warning: preflight will refuse this run, because the cluster was stopped after this command began."]
     return _describe_effect_on_stop(poll, record)
 
@@ -139,7 +141,7 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
     parameters = poll.parameters
     if not has_lasting_effect(poll, record):
         return []
-    stop = f"the stop of {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else "the stop"
+    stop = f"the stop{format_stop_time(record, 'of')}"
     if parameters.replace_machine:
         return [f"This run keeps {stop}."]
     if parameters.repair or parameters.repair_machines:

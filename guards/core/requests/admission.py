@@ -22,6 +22,7 @@ The trigger starts a run for each change of the control plane, and passes its `m
 from dataclasses import replace
 from datetime import datetime
 
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.lease_state import LastRun
 from guards.core.model import Pool
 from guards.core.poll import Poll
@@ -37,14 +38,13 @@ from guards.core.request_record import (
     fingerprint_specs,
     is_request_of_run,
     known_generation,
-    predates_stop,
+    request_of_run,
     with_generation,
     with_request,
 )
 from guards.core.requests.baseline import find_baseline, is_before, waiting_before_backstop
 from guards.core.requests.continuation import count_outdated, count_runs_without_progress, next_run_name
 from guards.core.requests.left_pools import with_left_pools
-from guards.core.requests.stops import describe_stop, is_all_work_stopped
 from guards.core.requests.workers import (
     WorkerClaim,
     find_worker_claim,
@@ -53,7 +53,9 @@ from guards.core.requests.workers import (
     record_withdrawn_change,
 )
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
-from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.stops.beginning import with_stopped_run
+from guards.core.stops.pools import is_all_work_stopped
+from guards.core.stops.runs import why_stop_refuses_person, why_stop_refuses_trigger
 from guards.core.verdict import Decision, Finding, Result
 from guards.core.wording import commands
 from guards.exits import Exit
@@ -108,12 +110,8 @@ def _decline_triggered_run(
     if not _could_change_machines(poll):
         return None  # the run is harmless, even if its event is an old one
 
-    if is_all_work_stopped(poll, record):
-        return _refused_result(poll, "stopped", describe_stop(poll, record))
-    if _predates_a_stop(control_plane, record, run):
-        return _refused_result(
-            poll, "stopped", f"the rollout was stopped after {control_plane} had changed, so it stays held"
-        )
+    if why := why_stop_refuses_trigger(poll, record, run, control_plane):
+        return _refused_result(poll, "stopped", why)
     if evidence := _why_possibly_repeated(poll, control_plane, record, run):
         reason = f"this event may be a repeated one, so the rollout stays held: {evidence}"
         return _refused_result(poll, "not-requested", reason)
@@ -137,15 +135,6 @@ def _last_run_covers(control_plane: Pool, generation: int, run: Submission, last
         return True
     had_ended = last_run.exit is not None and last_run.recorded_at < run.created_at
     return had_ended and last_run.pool_generations.get(control_plane.uid, 0) >= generation
-
-
-def _predates_a_stop(control_plane: Pool, record: RequestRecord, run: Submission) -> bool:
-    """Return whether the rollout was stopped after the control plane had changed or this run was created."""
-    if record.stopped_at is None:
-        return False
-    if predates_stop(record, run.created_at):
-        return True
-    return control_plane.spec_changed_at is not None and control_plane.spec_changed_at < record.stopped_at
 
 
 def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecord, run: Submission) -> str:
@@ -173,20 +162,9 @@ def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecor
 def refuse_run_from_before_stop(
     poll: Poll, record: RequestRecord, run: Submission, submitter_created_at: datetime | None
 ) -> Result | None:
-    """Refuse a person's run that was asked for before the latest stop, even if it is a repair or has nothing to do.
-
-    `submitter_created_at` is when the user's Workflow or `submit --all` was started that has created the run. If that
-    was before the stop, nobody has asked for the rollout since: it has only reached this cluster's turn.
-    """
-    if run.origin.is_automatic:
-        return None
-    if predates_stop(record, run.created_at):
-        why = "the rollout was stopped after this run had been submitted"
-    elif record.stop.scopes and submitter_created_at and predates_stop(record, submitter_created_at):
-        why = "the rollout was stopped after the Workflow or command that has submitted this run had been started"
-    else:
-        return None
-    return _refused_result(poll, "stopped", why)
+    """Return the result of a person's run that a stop refuses, or None."""
+    why = why_stop_refuses_person(record, run, submitter_created_at)
+    return _refused_result(poll, "stopped", why) if why else None
 
 
 def refuse_retried_run(poll: Poll) -> Result:
@@ -196,8 +174,8 @@ def refuse_retried_run(poll: Poll) -> Result:
 
 def refuse_outdated_continuation(poll: Poll, record: RequestRecord) -> Result | None:
     """Refuse a run that is only for certain specs if a commit has come between its preflight and its first step."""
-    request = record.request
-    if request is None or not is_request_of_run(record, poll.parameters.workflow_uid):
+    request = request_of_run(record, poll.parameters.workflow_uid)
+    if request is None:
         return None
     is_for_these_specs = request.submission.origin is Origin.BACKSTOP or request.is_continuation
     if not is_for_these_specs or are_specs_unchanged(request, poll.snapshot):
@@ -234,7 +212,7 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
     if submission.origin is Origin.TRIGGER and needs_claim(parameters):
         request = _with_worker_claim(poll, record_withdrawn_change(poll, record), request)
     record = with_request(record, snapshot, request)
-    record = with_left_pools(poll, record, adds_unnamed=not (submission.origin.is_automatic or request.is_repair))
+    record = with_left_pools(poll, record, adds_unnamed=request.is_persons_rollout)
 
     if parameters.tcp_generation:
         # Mark only the event's own generation as handled. A later generation gets a run of its own.
@@ -307,3 +285,11 @@ def _must_keep_ending(poll: Poll, record: RequestRecord) -> bool:
     if record.run_ending is Ending.STOPPED or is_all_work_stopped(poll, record):
         return True
     return record.run_ending in HARMLESS_ENDINGS and scopes_with_work(poll) == {Scope.WORKERS}
+
+
+def with_ending(record: RequestRecord, run: str, ending: Ending, at: datetime) -> RequestRecord:
+    """Record how the Workflow with the UID `run` has ended. For a stop, `at` is when a person asked for it."""
+    if ending is Ending.STOPPED:
+        return with_stopped_run(record, run, at)
+    is_final = record.run_ending is Ending.STOPPED
+    return replace(record, run_ending=ending) if is_request_of_run(record, run) and not is_final else record

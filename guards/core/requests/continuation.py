@@ -38,9 +38,9 @@ from guards.core.request_record import (
 )
 from guards.core.requests.baseline import predates_baseline
 from guards.core.requests.left_pools import has_only_left_work, with_left_pools
-from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
+from guards.core.stops.pools import is_all_work_stopped
 from guards.parameters import Parameters, Scope, scope_of_pool_name
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts

@@ -2,7 +2,7 @@
 
 For example, a commit outdates the pools a and b, and a person submits `--pool a`. The record then lists b. No run of
 the trigger or the backstop takes it, whatever is committed later, and neither does a retry. A pool leaves the list when
-a person's ordinary run covers it (`stops.record_passed_preflight`), or when it is seen with nothing left to do.
+a person's ordinary run covers it (`guards.core.stops.ending`), or when it is seen with nothing left to do.
 """
 
 from dataclasses import replace
@@ -10,7 +10,7 @@ from dataclasses import replace
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.requests.stops import is_at_rest
+from guards.core.stops.pools import is_at_rest
 from guards.parameters import Scope
 
 

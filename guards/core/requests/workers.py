@@ -28,8 +28,8 @@ from guards.core.request_record import (
     RolloutRequest,
     control_plane_of,
     fingerprint_specs,
-    is_request_of_run,
     machine_spec_of,
+    request_of_run,
 )
 from guards.core.verdict import Finding
 from guards.core.wording.phrases import join_truncated
@@ -169,8 +169,8 @@ def wait_for_provider(poll: Poll) -> Finding | None:
 
 def leaves_workers(record: RequestRecord, parameters: Parameters) -> bool:
     """Return whether this is an automatic run of the whole cluster whose request leaves out the workers."""
-    request = record.request
-    if request is None or not is_request_of_run(record, parameters.workflow_uid):
+    request = request_of_run(record, parameters.workflow_uid)
+    if request is None:
         return False
     is_narrowed = parameters.scope is Scope.ALL and request.scope is Scope.CONTROL_PLANE
     return request.submission.origin.is_automatic and is_narrowed

@@ -16,6 +16,7 @@ from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.machines.accounting import gate_of, usable_permits
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait
 from guards.core.lease_state import LeaseState
@@ -27,7 +28,7 @@ from guards.core.rollout.rules.budget import find_budget_violations, missing_rep
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, count_other_scope
 from guards.core.rollout.rules.requirements import check_pools_exist
 from guards.core.rollout.rules.waiting import replacements_to_await
-from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated
+from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result, prepend_remedies
 from guards.core.wording import commands

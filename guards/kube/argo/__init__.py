@@ -5,5 +5,6 @@ Start at `nodes`, and then `step_results`. A step asks `run_status` whether it m
 and drills. `triggered` builds the Workflow of a new run, and `applied` reads the installed WorkflowTemplate.
 
 `synchronization` reads the cluster's mutex and the queue of a fleet, and `queued_runs` those that wait for the mutex.
-`backstop` reads how earlier runs have ended, `stops` when they were stopped, and `history` collects a run's events.
+`backstop` reads how earlier runs have ended, `shutdowns` when a person ended one, and `history` collects
+a run's events.
 """

@@ -24,8 +24,8 @@ from guards.kube.access import CRON_WORKFLOW, WORKFLOW
 from guards.kube.argo.hooks import read_hook_runs
 from guards.kube.argo.nodes import FAILED_PHASES, list_executions, nodes_by_id, sort_by_start_time
 from guards.kube.argo.run_status import read_active_deadline, stops_after_machine
+from guards.kube.argo.shutdowns import RESUBMITTED_LABEL, read_start_time
 from guards.kube.argo.step_results import StepResult, read_steps
-from guards.kube.argo.stops import RESUBMITTED_LABEL, read_start_time
 from guards.kube.argo.suspensions import find_requested_approval
 from guards.kube.argo.synchronization import in_queue_since
 from guards.kube.errors import Malformed, NotFound, NotServed

@@ -6,7 +6,7 @@ from guards.core.observations import QueuedRun
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.backstop import read_origin
 from guards.kube.argo.run_status import stops_after_machine
-from guards.kube.argo.stops import read_termination_time
+from guards.kube.argo.shutdowns import read_termination_time
 from guards.kube.fields import get_list, get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters

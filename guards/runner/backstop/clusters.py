@@ -17,9 +17,9 @@ from datetime import datetime
 from guards.core.checkpoint import with_history
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
-from guards.core.observations import Stop, WorkflowState
+from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord
+from guards.core.request_record import RequestRecord, Stop
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery

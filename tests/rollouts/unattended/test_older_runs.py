@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.request_record import with_stop
+from guards.core.stops.beginning import with_stop
 from guards.kube.access import WORKFLOW
 from guards.kube.errors import Forbidden
 from guards.kube.lease.requests import read_request_record, update_request_record

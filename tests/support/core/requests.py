@@ -3,12 +3,12 @@
 from dataclasses import replace
 
 from guards.core.lease_state import LastRun
-from guards.core.observations import Stop
 from guards.core.request_record import (
     Ending,
     Origin,
     RequestRecord,
     RolloutRequest,
+    Stop,
     Submission,
     fingerprint_specs,
     machine_spec_of,

@@ -11,8 +11,8 @@ import pytest
 
 from ci.cluster.capi import CAPI, SIDERO
 from ci.cluster.settings import pins
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Snapshot
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters

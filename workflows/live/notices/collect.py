@@ -7,13 +7,13 @@ sorts the result. Rule violations use the same text as a run's log.
 
 from collections.abc import Callable, Iterator
 
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.lease_state import find_unconfirmed_remediation
 from guards.core.poll import find_unavailable_machines
 from guards.core.request_record import Ending
 from guards.core.requests.next_start import predict_start
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.visibility import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.wording.commands import describe_machines, kubectl

@@ -26,11 +26,11 @@ from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.rules.requirements import EXEMPT_REMEDY
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Finding, Wait
 from guards.core.wording.diagnoses.unused_permits import unused_permit_findings
 from guards.core.wording.phrases import join_truncated
 from guards.core.wording.remedies.overdue import remedies_for_wait
-from guards.core.wording.remedies.stopped_pools import pools_held_by_stop
 from guards.core.wording.remedies.suggest import offered_repair_runs, suggest_remedies
 from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.shared.messages.remedies import inspection_remedy

@@ -31,8 +31,8 @@ from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.requests.stops import is_all_work_stopped
 from guards.core.rollout.rules.outlook import scope_for_next_run
+from guards.core.stops.pools import is_all_work_stopped
 from guards.core.verdict import Wait
 from guards.core.wording.commands import DOCTOR_COMMAND
 from guards.core.wording.phrases import join_machine_names, join_truncated

@@ -8,9 +8,10 @@ from datetime import timedelta
 
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
-from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated, pool_blocked_reason
+from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
 from guards.core.verdict import Finding
 from guards.core.wording.commands import describe_machines, kubectl
 from guards.core.wording.diagnoses.deletions import deletion_findings

@@ -14,10 +14,10 @@ from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
 from guards.core.request_record import Ending
-from guards.core.requests.stops import describe_stop, has_lasting_effect
+from guards.core.rollout.rules.between_machines import is_left_to_next_run
 from guards.core.rollout.rules.outlook import has_work_left
-from guards.core.rollout.rules.stopping import is_left_to_next_run
 from guards.core.rollout.tracking.attention import are_all_available
+from guards.core.stops.pools import describe_stop, format_stop_time, has_lasting_effect
 from guards.core.undone import (
     CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
@@ -69,7 +69,7 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
     if stop_text:
         message, text = f"{stop_text[0].upper()}{stop_text[1:]}", CONTINUE_ROLLOUT_TEXT
     else:
-        when = f" at {record.stopped_at:%Y-%m-%d %H:%M} UTC" if record.stopped_at else ""
+        when = format_stop_time(record)
         message, text = f"The rollout was stopped{when}, so the next commit will be held", "end the stop"
 
     remedies: tuple[Remedy, ...] = ()
@@ -96,7 +96,7 @@ def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
     if stop_text and are_all_pools_gated(situation.poll.snapshot):  # without the gate, the rollout goes on
         return f"{stop_text[0].upper()}{stop_text[1:]}"
     if record.stopped_at and record.run_ending is Ending.STOPPED and (stop_text or has_unfinished_steps):
-        return f"The last run was stopped at {record.stopped_at:%Y-%m-%d %H:%M} UTC"
+        return f"The last run was stopped{format_stop_time(record)}"
     return ""
 
 

@@ -12,11 +12,12 @@ from dataclasses import replace
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
-from guards.core.requests.stops import is_all_work_stopped
-from guards.core.rollout.tracking.completion import describe_machine_wait, is_outdated
+from guards.core.rollout.tracking.completion import describe_machine_wait
+from guards.core.stops.pools import is_all_work_stopped
 from guards.core.verdict import Result
 from guards.core.wording.reports.certificates import find_held_rotation
 from guards.kube.fields import get_label

@@ -4,6 +4,6 @@
 - What preflight checks: `requirements`, `last_run`, `down_machines`, `scaling`, and `strategy`, which `verify` shares
 - A hold that never ends: `dead_ends` fails the run, and `deadlock` pages an operator
 - Deliberate waits: `waiting` pauses the timeouts, and `suspension` suspends the Workflow
-- When a repair run ends: `repair`. When a run that was asked to stop does: `stopping`
+- When a repair run ends: `repair`. When a run that was asked to stop does: `between_machines`
 - When a run with `--replace` ends without its machine: `named_machine`
 """

@@ -29,15 +29,15 @@ from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_g
 from guards.core.gate.replacements.records import retried_records
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.rollout.rules.named_machine import is_ending_unreplaced, unreplaced_finding
-from guards.core.rollout.rules.named_pools import find_awaited_upgrade
-from guards.core.rollout.rules.repair import operator_needed_finding
-from guards.core.rollout.rules.stopping import (
+from guards.core.rollout.rules.between_machines import (
     completed_stop_finding,
     queued_cure_finding,
     queued_retry_finding,
     replacements_to_finish,
 )
+from guards.core.rollout.rules.named_machine import is_ending_unreplaced, unreplaced_finding
+from guards.core.rollout.rules.named_pools import find_awaited_upgrade
+from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated

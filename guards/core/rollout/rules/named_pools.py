@@ -6,11 +6,11 @@ then treats those like any pool outside the scope. `guards.core.requests.left_po
 
 from collections.abc import Iterator
 
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.versions import awaits_topology_version
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated

@@ -8,12 +8,12 @@ count those outside its scope, which are left to another run.
 """
 
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.hooks import are_after_hooks_due
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll, is_ready
-from guards.core.rollout.rules.stopping import completed_stop_finding
-from guards.core.rollout.tracking.completion import is_outdated
+from guards.core.rollout.rules.between_machines import completed_stop_finding
 from guards.parameters import Scope
 
 

@@ -30,13 +30,14 @@ from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_s
 from guards.core.rollout.rules.counts import count_scope
 from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
 from guards.core.wording.phrases import join_machine_names, names_with_verb, with_causes
 from guards.core.wording.remedies.other_runs import is_over_budget, simulate_next_run
-from guards.core.wording.remedies.stopped_pools import pools_held_by_stop, with_stop_warnings
+from guards.core.wording.remedies.stopped_pools import with_stop_warnings
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, suggest_rerun

@@ -16,6 +16,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
 from guards.core.gate.machines.named import named_machine, named_pool
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
+from guards.core.gate.machines.outdated import outdated_machines_in, pending_topology_change
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import (
@@ -195,29 +196,6 @@ def pool_blocked_reason(snapshot: Snapshot, pool: Pool) -> str:
         return ""
     if len(machines) < pool.replicas or all(map(is_available, machines)):
         return pool.blocked_reason
-    return ""
-
-
-def outdated_machines_in(snapshot: Snapshot, pool: Pool) -> tuple[Machine, ...]:
-    """Return the pool's outdated machines that are not deleting yet."""
-    return tuple(machine for machine in exclude_deleting(snapshot.machines_in_pool(pool)) if machine.outdated_reasons)
-
-
-def is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has a pending rollout or in-place update. An unknown state counts as outdated."""
-    is_updating = any(machine.in_place_update_message for machine in snapshot.machines_in_pool(pool))
-    if is_updating or pool.unfinished_reasons or pool.unknown_state_reasons:
-        return True
-    return bool(outdated_machines_in(snapshot, pool))
-
-
-def pending_topology_change(snapshot: Snapshot, pool: Pool) -> str:
-    """Return why the topology controller may still change the pool; empty if it will not."""
-    topology = snapshot.cluster.topology
-    if pool.pending_upgrade_message:
-        return pool.pending_upgrade_message
-    if topology and pool.is_topology_managed:
-        return topology.unapplied_reason
     return ""
 
 

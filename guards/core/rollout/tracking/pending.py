@@ -5,8 +5,8 @@ A pool passes only if it is known to have no machine to replace. It need not be 
 
 from typing import NamedTuple
 
+from guards.core.gate.machines.outdated import outdated_machines_in, pending_topology_change
 from guards.core.model import Pool, Snapshot
-from guards.core.rollout.tracking.completion import outdated_machines_in, pending_topology_change
 from guards.core.wording.phrases import join_truncated
 
 

@@ -10,10 +10,10 @@ from dataclasses import replace
 
 from guards.core.gate.machines.named import named_pool
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.observations import PinnedPool
 from guards.core.poll import Poll, is_recently_created
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 

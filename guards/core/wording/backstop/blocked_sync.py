@@ -8,9 +8,9 @@ The backstop cannot read Argo CD, and a commit to the workers alone looks the sa
 
 from dataclasses import replace
 
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.poll import Poll
 from guards.core.rollout.rules.outlook import scopes_with_work
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.messages.cli_hints import argo_cd_patch_command

@@ -33,15 +33,15 @@ from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.left_pools import pools_to_resume
 from guards.core.requests.next_start import predict_start
 from guards.core.requests.reminders import BackstopNotice, announced_causes
-from guards.core.requests.stops import describe_stop, has_lasting_effect, held_pools, is_all_work_stopped
 from guards.core.rollout.preflight import preflight
+from guards.core.rollout.rules.between_machines import is_left_to_next_run, replacements_to_finish
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.rollout.rules.requirements import check_configuration
-from guards.core.rollout.rules.stopping import is_left_to_next_run, replacements_to_finish
 from guards.core.rollout.tracking.attention import are_all_available, is_halted
 from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.stops.pools import describe_stop, has_lasting_effect, is_all_work_stopped, stopped_pools_with_work
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.core.wording import commands
@@ -179,7 +179,7 @@ def waiting_work_notice(
     """
     workload_problems = find_workload_problems(poll, record)
     problems = find_machine_problems(poll) | workload_problems
-    is_stopped = bool(held_pools(poll, record))
+    is_stopped = bool(stopped_pools_with_work(poll, record))
     if _may_start_soon(poll, record) and not problems and not is_stopped:
         return None
     if problems and _has_just_been_stopped(poll, record):

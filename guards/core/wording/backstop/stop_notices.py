@@ -11,7 +11,7 @@ from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.request_record import STOP_TOPIC_PREFIX, Ending, RequestRecord, fingerprint
-from guards.core.requests.stops import held_pools
+from guards.core.stops.pools import stopped_pools_with_work
 from guards.core.workloads import BaselineComparison
 from guards.parameters import Scope
 
@@ -66,7 +66,7 @@ def find_workload_problems(poll: Poll, record: RequestRecord) -> dict[str, str]:
 
 def _unwatched_replacements(poll: Poll, record: RequestRecord) -> list[Replacement]:
     """Return the replacements whose workloads have had `stuckAfter` to start, as a run would give them."""
-    if record.run_ending is not Ending.STOPPED and not held_pools(poll, record):
+    if record.run_ending is not Ending.STOPPED and not stopped_pools_with_work(poll, record):
         return []
     replacements = []
     for replacement in open_replacements(poll):

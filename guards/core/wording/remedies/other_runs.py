@@ -14,13 +14,13 @@ from guards.core.gate.machines.removals import Removal
 from guards.core.gate.plan import all_holds, plan
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
-from guards.core.observations import Stop
 from guards.core.poll import (
     Poll,
     is_available,
     is_state_unknown,
     max_unavailable_in,
 )
+from guards.core.request_record import Stop
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.remedies.stopped_pools import stop_outlasts_commit, with_stop_warnings
@@ -42,7 +42,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
         poll.run_state.workflow,
         is_stopping=False,
         is_unattended=False,
-        earlier_stop=Stop(),
+        binding_stop=Stop(),
         leaves_workers=False,
         left_pool_names=(),
         is_automatic=False,

@@ -7,9 +7,9 @@ what else it rolls out. A repair and a retry keep the stop, but their successors
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.gate.machines.prediction import predict_removals
 from guards.core.model import Pool
 from guards.core.poll import Poll
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import commands
@@ -19,15 +19,6 @@ from guards.shared.messages.remedies import Remedy
 
 SUCCESSOR_SPEC_TEXT = "the pool's current spec, with the stopped change unless that was reverted"
 _ENDS_THE_STOP = ", which ends the stop and rolls out "
-
-
-def pools_held_by_stop(poll: Poll) -> list[Pool]:
-    """Return the stopped pools that a person's ordinary run would take machines from."""
-    if not poll.parameters.enforce:
-        return []
-    workflow = poll.run_state.workflow
-    stopped = [pool for pool in poll.snapshot.pools if workflow.is_stopping or workflow.recorded_stop.holds(pool)]
-    return [pool for pool in stopped if predict_removals(poll, pool)]
 
 
 def stop_outlasts_commit(poll: Poll, remedy: Remedy | None = None) -> bool:

@@ -29,6 +29,7 @@ from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Replacement
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Finding, collect_remedies
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
@@ -51,7 +52,6 @@ from guards.core.wording.remedies.repair_runs import suggest_repair_runs
 from guards.core.wording.remedies.replace_runs import find_replace_run
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import close_record_remedy
-from guards.core.wording.remedies.stopped_pools import pools_held_by_stop
 from guards.parameters import Scope
 from guards.shared.check_specs import decode_checks
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, sort_by_risk

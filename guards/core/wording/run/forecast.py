@@ -7,11 +7,11 @@ from statistics import median_low
 
 from guards.core.gate.conditions.replacement_times import estimate_total_time
 from guards.core.gate.machines.order import pools_in_order
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.replacements.hooks import has_machine_hooks
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.rounds import MAX_ROUNDS_BYTES, bytes_per_machine
 from guards.core.verdict import Finding
 from guards.shared.durations import format_duration

@@ -13,13 +13,13 @@ from zoneinfo import ZoneInfoNotFoundError
 from guards.core.gate.conditions.maintenance import machines_in_maintenance, maintenance_finding
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine, Snapshot
 from guards.core.poll import Poll
 from guards.core.rollout import Rule
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, handover_ends_in
 from guards.core.rollout.rules.requirements import check_startup_timeouts
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, future_dated_machines
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
 from guards.core.rollout.tracking.updates import in_place_findings, in_place_warnings
 from guards.core.verdict import Finding, collect_remedies

@@ -9,18 +9,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate.machines.damage import damaged_uids
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine
 from guards.core.poll import UPDATE_SETTLE_TIME, Poll
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.rules.named_pools import describe_pools_left
 from guards.core.rollout.rules.outlook import has_permits_or_hooks_left
 from guards.core.rollout.rules.waiting import end_of_step_waits, replacements_to_await
-from guards.core.rollout.tracking.completion import (
-    ROLLOUT_COMPLETE,
-    describe_unfinished,
-    is_outdated,
-    truncate_pool_list,
-)
+from guards.core.rollout.tracking.completion import ROLLOUT_COMPLETE, describe_unfinished, truncate_pool_list
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.updates import in_place_warnings
 from guards.core.wording.phrases import format_count, join_machine_names, join_truncated

@@ -5,8 +5,8 @@ A person has chosen the stop, often as one step of a recipe. So it pages only if
 
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll, find_unavailable_machines
+from guards.core.rollout.rules.between_machines import MADE_WAY_KEY, has_failed_to_start, only_waits
 from guards.core.rollout.rules.outlook import has_work_left
-from guards.core.rollout.rules.stopping import MADE_WAY_KEY, has_failed_to_start, only_waits
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Result
 from guards.exits import Exit

@@ -12,7 +12,8 @@ from guards.core.gate.holds.budget import availability_loss_holds
 from guards.core.gate.holds.order import template_change_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.prediction import predict_removals
-from guards.core.observations import PinnedPool, Stop, WorkflowState
+from guards.core.observations import PinnedPool, WorkflowState
+from guards.core.request_record import Stop
 from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.messages.remedies import Risk
 from guards.shared.values import Ready
@@ -108,7 +109,7 @@ def test_blocker_such_as_a_paused_cluster_withholds_the_permit_even_for_a_machin
     check("w", {"w": workers} | state, expected)
 
 
-STOPPED = {"run_state": {"workflow": WorkflowState(earlier_stop=Stop(scopes=(WORKERS,)))}}
+STOPPED = {"run_state": {"workflow": WorkflowState(binding_stop=Stop(scopes=(WORKERS,)))}}
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,9 @@ import pytest
 
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
-from guards.core.observations import PollStreak, Stop, WorkflowState
+from guards.core.observations import PollStreak, WorkflowState
 from guards.core.remediation.ladder import EscalationStep
+from guards.core.request_record import Stop
 from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
 from tests.support.remediation.stuck_worlds import Stuck, answer, rung, stuck
@@ -156,7 +157,7 @@ def test_message_names_the_rule_when_remediation_is_refused_because_of_unreliabl
     }
     assert facts.against(first, replace(run_state, has_lost_state=True)) == {"R-memory"}
     assert facts.against(first, replace(run_state, initially_down_uids=frozenset({facts.target.uid}))) == {"R-before"}
-    stopped = WorkflowState(earlier_stop=Stop(scopes=(facts.target.scope,)))
+    stopped = WorkflowState(binding_stop=Stop(scopes=(facts.target.scope,)))
     assert facts.against(first, replace(run_state, workflow=stopped)) == {"R-hold"}
     assert facts.against(first, replace(run_state, steady_poll_streak=None)) == {"R-sight"}
     assert facts.against(first, replace(run_state, steady_poll_streak=PollStreak(after(-59), 9))) == {"R-sight"}

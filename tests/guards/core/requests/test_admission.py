@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.request_record import Ending, Origin, RequestRecord, with_stop
+from guards.core.request_record import Ending, Origin, RequestRecord
 from guards.core.requests.admission import (
     decline_unrequested_run,
     record_admitted_run,
@@ -11,6 +11,7 @@ from guards.core.requests.admission import (
     refuse_run_from_before_stop,
 )
 from guards.core.requests.continuation import next_run_name
+from guards.core.stops.beginning import with_stop
 from guards.core.wording import commands
 from guards.parameters import Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after, parameters

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from guards.core import request_record
-from guards.core.observations import Stop
-from guards.core.request_record import ENDED_TOPIC, Ending, Origin, RequestRecord, fingerprint_specs, with_ending
+from guards.core.request_record import ENDED_TOPIC, Ending, Origin, RequestRecord, Stop, fingerprint_specs
+from guards.core.requests.admission import with_ending
 from guards.core.requests.lost_events import ControlPlaneGeneration
 from guards.parameters import SCOPES
 from tests.support.core.builders import CLUSTER, NOON, after

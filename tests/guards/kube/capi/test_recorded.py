@@ -3,9 +3,9 @@
 import pytest
 
 from ci.cluster.record import KEPT, VERSION
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.poll import Poll
 from guards.core.rollout.rules.counts import count_budgets
-from guards.core.rollout.tracking.completion import outdated_machines_in
 from guards.core.run_state import RunState
 from guards.kube.capi import rows
 from guards.parameters import Parameters, Scope

@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord
-from guards.core.request_record import Ending, with_stop
+from guards.core.request_record import Ending
+from guards.core.stops.beginning import with_stop
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict
 from guards.kube.lease.lock import LeaseLock, LeaseLost, UnreadableLease

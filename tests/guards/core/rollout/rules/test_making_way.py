@@ -7,7 +7,7 @@ import pytest
 from guards.core.freed import FreedHost, HostStage
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.observations import QueuedRun, WorkflowState
-from guards.core.rollout.rules.stopping import completed_stop_finding, queued_retry_finding
+from guards.core.rollout.rules.between_machines import completed_stop_finding, queued_retry_finding
 from guards.core.rounds import Round
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.parameters import Scope

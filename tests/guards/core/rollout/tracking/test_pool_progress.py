@@ -5,8 +5,9 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine
-from guards.core.rollout.tracking.completion import describe_unfinished, is_outdated, newest_transition
+from guards.core.rollout.tracking.completion import describe_unfinished, newest_transition
 from guards.shared.values import Ready
 from tests.support.core.builders import (
     CP,

@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from guards.core.lease_state import LeaseState
-from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord, with_stop
+from guards.core.request_record import HELD_TOPIC, Ending, RequestRecord
 from guards.core.requests.reminders import is_notice_due, with_delivery
+from guards.core.stops.beginning import with_stop
 from guards.core.wording.backstop.notices import (
     UnfinishedRun,
     end_of_run_notice,

@@ -2,13 +2,13 @@
 
 import pytest
 
-from guards.core.observations import Stop
+from guards.core.request_record import Stop
+from guards.core.stops.pools import pools_held_by_stop
 from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.remedies.stopped_pools import (
     SUCCESSOR_SPEC_TEXT,
-    pools_held_by_stop,
     stop_outlasts_commit,
     successor_note,
     with_stop_warnings,

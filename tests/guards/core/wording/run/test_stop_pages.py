@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.rollout.rules.stopping import MADE_WAY_KEY
+from guards.core.rollout.rules.between_machines import MADE_WAY_KEY
 from guards.core.verdict import Finding, Result
 from guards.core.wording.run.stop_pages import is_quiet_stop
 from guards.exits import Exit

@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
+from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Pool, Snapshot
-from guards.core.rollout.tracking.completion import is_outdated
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation

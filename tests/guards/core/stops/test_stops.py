@@ -4,28 +4,20 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.observations import Stop, WorkflowState
-from guards.core.request_record import (
-    Ending,
-    Origin,
-    RequestRecord,
-    machine_spec_of,
-    stopped_pools,
-    with_ending,
-    with_request,
-    with_stop,
-    without_stop,
-    without_stop_of,
-)
-from guards.core.requests.stops import (
+from guards.core.observations import WorkflowState
+from guards.core.request_record import Ending, Origin, RequestRecord, Stop, machine_spec_of, with_request
+from guards.core.requests.admission import with_ending
+from guards.core.requests.limits import with_limits
+from guards.core.stops.beginning import with_stop
+from guards.core.stops.ending import record_passed_preflight, without_stop, without_stop_of
+from guards.core.stops.pools import (
     describe_stop,
     has_lasting_effect,
-    held_pools,
     is_all_work_stopped,
-    record_passed_preflight,
-    stop_binding,
-    with_stops,
+    stopped_pools,
+    stopped_pools_with_work,
 )
+from guards.core.stops.runs import binding_stop
 from guards.kube.capi.fingerprints import kubeadm_config_hash
 from guards.parameters import Scope
 from tests.support.core.builders import CP, NOON, WORKERS, after, pool
@@ -80,7 +72,7 @@ def test_a_run_that_has_recorded_no_request_ends_no_stop():
     ],
 )
 def test_which_runs_a_stop_binds(record, arguments, is_bound):
-    assert (stop_binding(record, polled(workflowUid="earlier", **arguments).parameters) == record.stop) is is_bound
+    assert (binding_stop(record, polled(workflowUid="earlier", **arguments).parameters) == record.stop) is is_bound
 
 
 @pytest.mark.parametrize(
@@ -138,7 +130,7 @@ def test_a_stop_ends_for_one_scope_only():
 
 def test_a_stop_holds_the_removal_of_a_surplus_control_plane_machine():
     poll = make_poll(cp="new new new new")
-    assert [each.scope for each in held_pools(poll, with_stop(recorded(), NOON))] == [CP]
+    assert [each.scope for each in stopped_pools_with_work(poll, with_stop(recorded(), NOON))] == [CP]
 
 
 @pytest.mark.parametrize(("reasons", "is_all_stopped"), [((), True), (("generation 3 is not observed",), False)])
@@ -169,13 +161,13 @@ def test_a_stopped_control_plane_is_named_with_the_pools_that_wait_for_it():
     ids=["recorded", "overwritten", "lost", "planned"],
 )
 def test_run_without_a_recorded_request_is_not_a_persons(record, run, is_a_persons):
-    assert with_stops(WorkflowState(), record, polled(workflowUid=run).parameters).is_automatic is not is_a_persons
+    assert with_limits(WorkflowState(), record, polled(workflowUid=run).parameters).is_automatic is not is_a_persons
 
 
 def test_run_knows_the_recorded_stop_its_submission_and_whether_it_leaves_the_workers():
     record = after_a_stop(Origin.TRIGGER, scope=CP)
-    state = with_stops(WorkflowState(), record, polled(workflowUid="earlier").parameters)
-    assert (state.recorded_stop, state.earlier_stop) == (record.stop, record.stop)
+    state = with_limits(WorkflowState(), record, polled(workflowUid="earlier").parameters)
+    assert (state.recorded_stop, state.binding_stop) == (record.stop, record.stop)
     assert (state.submitted_at, state.leaves_workers) == (NOON, True)
 
 
@@ -230,7 +222,7 @@ def test_a_run_of_the_workers_ends_the_stop_also_for_pools_that_are_added_later(
 @pytest.mark.parametrize(("origin", "names"), [(Origin.TRIGGER, ("x",)), (Origin.PERSON, ())])
 def test_pools_that_a_person_has_left_out_bind_no_run_of_a_person(origin, names):
     record = replace(after_a_stop(origin), left_pool_names=("x",))
-    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).left_pool_names == names
+    assert with_limits(WorkflowState(), record, THREE_POOLS.parameters).left_pool_names == names
 
 
 @pytest.mark.parametrize(
@@ -239,13 +231,13 @@ def test_pools_that_a_person_has_left_out_bind_no_run_of_a_person(origin, names)
 )
 def test_only_a_persons_ordinary_run_advises_a_run_of_the_pools_that_were_left_out(origin, is_repair, names):
     record = replace(after_a_stop(origin, is_repair=is_repair), left_pool_names=("x",))
-    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).unadvised_pool_names == names
+    assert with_limits(WorkflowState(), record, THREE_POOLS.parameters).unadvised_pool_names == names
 
 
 @pytest.mark.parametrize("names", [("x",), ()])
 def test_every_run_knows_whether_the_rollout_goes_pool_by_pool(names):
     record = replace(after_a_stop(), left_pool_names=names)
-    assert with_stops(WorkflowState(), record, THREE_POOLS.parameters).has_left_pools is bool(names)
+    assert with_limits(WorkflowState(), record, THREE_POOLS.parameters).has_left_pools is bool(names)
 
 
 def test_a_stop_is_over_once_every_pool_has_been_named():

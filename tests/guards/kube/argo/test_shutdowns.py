@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.request_record import RequestRecord
-from guards.kube.argo.stops import (
+from guards.kube.argo.shutdowns import (
     RESUBMITTED_LABEL,
     is_retried,
     is_unattended,

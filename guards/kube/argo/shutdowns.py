@@ -6,7 +6,8 @@ server dates each write in `managedFields`, by the clock that also dates a Workf
 
 from datetime import datetime, timedelta
 
-from guards.core.request_record import RequestRecord, is_request_of_run, predates_stop
+from guards.core.request_record import RequestRecord, is_request_of_run
+from guards.core.stops.beginning import predates_stop
 from guards.kube.argo.nodes import iter_template_nodes, nodes_by_id
 from guards.kube.argo.run_status import not_running_reason, stops_after_machine
 from guards.kube.argo.step_results import read_steps

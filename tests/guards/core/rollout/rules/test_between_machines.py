@@ -7,7 +7,7 @@ import pytest
 from guards.core.freed import FreedHost, HostStage
 from guards.core.observations import QueuedRun
 from guards.core.replacements import Departure
-from guards.core.rollout.rules.stopping import (
+from guards.core.rollout.rules.between_machines import (
     MADE_WAY_KEY,
     completed_stop_finding,
     has_failed_to_start,
