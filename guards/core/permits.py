@@ -1,7 +1,7 @@
 """The content of a RolloutPermit: which removals the admission policy lets through."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -161,3 +161,17 @@ class Gate:
             if is_for_it and permit.revoked_at is None and permit.expires_at and not permit.has_expired(server_now):
                 return permit
         return None
+
+
+def revoke_permits(permits: Iterable[Permit], now: datetime, keep: Collection[Permit] = ()) -> tuple[Permit, ...]:
+    """Return the permits with each one marked as revoked, except those in `keep`.
+
+    Revoking a permit is safe in any cluster state.
+    """
+    updated = []
+    for permit in permits:
+        if permit.revoked_at or permit in keep:
+            updated.append(permit)
+        else:
+            updated.append(replace(permit, revoked_at=now))
+    return tuple(updated)

@@ -4,8 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 
-from guards.core.gate.transitions import revoke_permits
-from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
+from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit, revoke_permits
 from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import format_timestamp, serialize_permits, with_status
 from guards.kube.ports import Object

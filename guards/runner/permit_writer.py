@@ -1,7 +1,7 @@
 """Write new and renewed permits to the RolloutPermit, after the last safety checks.
 
-The gatekeeper chooses the permits. Cluster API may remove a machine as soon as its permit is stored, so a new permit is
-written only if all of this is true immediately beforehand:
+The gatekeeper chooses the permits, and `gate_updater` adds the message and the records. Cluster API may remove a
+machine as soon as its permit is stored, so a new permit is written only if all of this is true immediately beforehand:
 
 1. This run holds the Lease, and no other pod of the run has written to it since this pod last saw it.
 2. The Lease has what a restarted pod could not find out again: which machines may have the last copy of some data, and
@@ -15,26 +15,22 @@ A `Gate` is the parsed RolloutPermit. A revoked permit stays in it for a grace p
 already admitted can still take effect.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.replacements.records import current_records
-from guards.core.history import PermitChanged
 from guards.core.invariants.check import Violation, find_permit_violations, find_renewal_violations
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
-from guards.core.replacements import ReplacementRecords
-from guards.core.wording.reports.gate_summary import summarize_gate
-from guards.core.wording.run.machine_events import replacement_events
-from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status, write_gate
+from guards.kube.lease.lock import LeaseLock
+from guards.kube.permits import write_gate
 from guards.kube.ports import Clock, ManagementCluster
-from guards.output.journal import Journal
-from guards.runner.renewal import MAX_SNAPSHOT_AGE, PermitRenewal
-from guards.runner.revocation import PermitWithheld, qualified_run_name
-from guards.runner.session import LeaseSession
+from guards.runner.revocation import PermitWithheld
+
+MAX_SNAPSHOT_AGE = timedelta(seconds=10)
+"""The maximum age of the cluster snapshot on which a new permit may be based."""
 
 
 class PermitGrant(NamedTuple):
@@ -53,29 +49,19 @@ class UnsafePermit(Exception):
 
 @dataclass
 class PermitWriter:
-    """Writes one step's changes to the RolloutPermit, and logs them."""
+    """Checks and writes one step's changes to the RolloutPermit."""
 
     cluster: ManagementCluster
     clock: Clock
-    journal: Journal
-    session: LeaseSession
-    renewal: PermitRenewal
+    lock: LeaseLock
 
-    def write(
-        self, poll: Poll, permits: tuple[Permit, ...], set_names: Mapping[str, str], *, awaiting_grant: bool = False
-    ) -> None:
-        """Store the permits, the current MachineSets and the records of the replacements in one compare-and-swap.
-
-        `set_names` has the up-to-date MachineSet of each MachineDeployment that has or is about to get a permit.
-        `awaiting_grant` says that a later write will add a permit, so `set_names` must not expire before then.
+    def write(self, poll: Poll, new_gate: Gate) -> None:
+        """Replace the RolloutPermit that the poll has read with `new_gate`, in one compare-and-swap.
 
         Raises PermitWithheld, UnsafePermit, LeaseLost if another run has the Lease, and KubeError.
         """
         old_gate = gate_of(poll.snapshot)
-        new_gate = self._build_gate(poll, permits, set_names, awaiting_grant=awaiting_grant)
-        if matches_stored_status(new_gate):
-            return
-        added_grants, revoked_grants = _compare_grants(old_gate, new_gate)
+        added_grants, revoked_grants = compare_grants(old_gate, new_gate)
 
         # Revoking this run's own permits is always safe, and must not be delayed by a slow read of the Lease.
         is_same_writer = old_gate.last_writer_workflow == new_gate.last_writer_workflow
@@ -91,49 +77,9 @@ class PermitWriter:
 
         write_gate(self.cluster, new_gate)  # a Conflict if anybody has written it since this poll read it
 
-        self.renewal.track(poll, permits)
-        self.log_replacements(poll, new_gate.records)
-        for permit in permits:
-            grant = PermitGrant(permit, permit.granted_at)
-            if grant in added_grants:
-                self.log_permit(poll, permit, granted=True)
-            elif grant in revoked_grants:
-                self.log_permit(poll, permit, granted=False)
-
-    def _build_gate(
-        self, poll: Poll, permits: tuple[Permit, ...], set_names: Mapping[str, str], *, awaiting_grant: bool
-    ) -> Gate:
-        """Return the RolloutPermit as it should be after this write."""
-        old_gate = gate_of(poll.snapshot)
-        message = summarize_gate(poll, MAX_MESSAGE_CHARS)
-        new_gate = replace(
-            old_gate,
-            permits=permits,
-            current_set_names=set_names,
-            last_writer_workflow=qualified_run_name(poll.parameters),
-            message=message,
-        )
-        sets_expire_at = self.renewal.current_sets_expiry(poll, permits, awaiting_grant=awaiting_grant)
-        return replace(new_gate, records=self._records_to_store(poll, new_gate), current_sets_expire_at=sets_expire_at)
-
-    def _records_to_store(self, poll: Poll, new_gate: Gate) -> ReplacementRecords:
-        old_gate = gate_of(poll.snapshot)
-        if not self.lease_has_last_copies(poll):
-            # The record of an open replacement can be the only evidence that a machine has the last copy of some
-            # data. Leave the records unchanged until the Lease lists that machine.
-            return old_gate.records
-
-        # `==` would miss a permit that is granted again, because it equals its revoked predecessor.
-        if new_gate.permits is old_gate.permits:
-            return current_records(poll)
-
-        # A new permit is stored together with its replacement's record.
-        poll_after_write = replace(poll, snapshot=replace(poll.snapshot, gate=new_gate))
-        return current_records(poll_after_write)
-
     def _require_the_lease(self, *, grants_or_renews: bool) -> None:
         """Raise LeaseLost without the Lease. Withhold a grant or renewal if another pod of this run has written it."""
-        is_unchanged = self.session.lock.confirm_unchanged()
+        is_unchanged = self.lock.confirm_unchanged()
         if grants_or_renews and not is_unchanged:
             raise PermitWithheld("another process of this run has just written the Lease")
 
@@ -164,30 +110,19 @@ class PermitWriter:
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         """Return whether the Lease lists every machine that this run suspects of having the last copy of some data."""
-        return poll.run_state.last_copy_names <= self.session.lock.lease_state.last_copy_names
+        return poll.run_state.last_copy_names <= self.lock.lease_state.last_copy_names
 
     def _lease_has_installations(self, poll: Poll) -> bool:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
         hosts = poll.run_state.freed_hosts.values()
         unsaved_installations = {host.installation_id for host in hosts if host.installation_id}
-        stored_run_state = self.session.lock.lease_state.run_state
+        stored_run_state = self.lock.lease_state.run_state
         if stored_run_state:
             unsaved_installations -= {host.installation_id for host in stored_run_state.freed_hosts.values()}
         return not unsaved_installations
 
-    def log_permit(self, poll: Poll, permit: Permit, *, granted: bool) -> None:
-        event = PermitChanged(
-            at=poll.now, granted=granted, kind=permit.kind, name=permit.name, floor=permit.min_replicas
-        )
-        self.journal.log_line(poll.now, event.finding, event)
 
-    def log_replacements(self, poll: Poll, new_records: ReplacementRecords) -> None:
-        old_records = gate_of(poll.snapshot).records
-        for event in replacement_events(poll, old_records, new_records):
-            self.journal.log_line(poll.now, event.finding, event)
-
-
-def _compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[PermitGrant], set[PermitGrant]]:
+def compare_grants(old_gate: Gate, new_gate: Gate) -> tuple[set[PermitGrant], set[PermitGrant]]:
     """Return the grants that `new_gate` adds, and those that it revokes."""
     old_grants = _unrevoked_grants(old_gate.permits)
     new_grants = _unrevoked_grants(new_gate.permits)

@@ -22,9 +22,8 @@ from guards.core.permits import Permit
 from guards.core.poll import Poll
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.ports import Clock
+from guards.runner.permit_writer import MAX_SNAPSHOT_AGE
 
-MAX_SNAPSHOT_AGE = timedelta(seconds=10)
-"""The maximum age of the cluster snapshot on which a new permit may be based."""
 _RENEW_BEFORE_EXPIRY = timedelta(seconds=30)
 """A permit is renewed once this much of its lifetime is left."""
 _RENEWAL_POLL_INTERVAL = timedelta(seconds=5)

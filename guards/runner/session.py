@@ -44,15 +44,12 @@ from guards.kube.argo.nodes import count_attempts
 from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.errors import Conflict, Forbidden, KubeError, Unreachable
 from guards.kube.lease.annotations import fits_in_lease
-from guards.kube.lease.lock import RENEW_INTERVAL, LeaseLock, LeaseLost
+from guards.kube.lease.lock import OUTCOME_RETRY_SECONDS, OUTCOME_TIMEOUT, RENEW_INTERVAL, LeaseLock, LeaseLost
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
 from guards.shared.durations import format_duration
-
-OUTCOME_TIMEOUT = timedelta(minutes=2)  # for how long storing the run's result is retried; the next run depends on it
-OUTCOME_RETRY_SECONDS = 5.0
 
 _GONE_POLLS = 3
 _GONE_PERIOD = timedelta(seconds=30)

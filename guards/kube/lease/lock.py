@@ -26,6 +26,8 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
 
+OUTCOME_TIMEOUT = timedelta(minutes=2)  # for how long storing the run's result is retried; the next run depends on it
+OUTCOME_RETRY_SECONDS = 5.0
 RENEW_INTERVAL = timedelta(seconds=15)
 
 

@@ -7,13 +7,21 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.gate.replacements.records import current_records
 from guards.core.replacements import ReplacementRecords
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.lease.annotations import OUTCOME_KEY
 from guards.kube.permits import write_gate
-from guards.runner.revocation import grants_permits, revoke_all, revoke_with_retries, try_publish_attention, try_revoke
+from guards.runner.revocation import (
+    RecordsToSave,
+    grants_permits,
+    revoke_all,
+    revoke_with_retries,
+    try_publish_attention,
+    try_revoke,
+)
 from tests.guards.runner.api_server import ATTENTION, NAME, ApiServer
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, permit
@@ -119,7 +127,8 @@ def test_exiting_step_saves_its_replacement_records_only_if_the_stored_records_a
     last = api.poll(w="old+deleting old old", permits=[])
     if stored == "edited":
         api.edit_gate(records=replace(api.gate.records, cluster_uid="another"))
-    assert revoke_with_retries(api, api, api.parameters, "waiting", last) == ""
+    records = RecordsToSave(last.snapshot.gate.records, current_records(last))
+    assert revoke_with_retries(api, api, api.parameters, "waiting", records=records) == ""
     assert [each.name for each in api.gate.records.replacements if each.removal_started_at] == names
     assert api.gate.message == "waiting"
     assert "get attention" not in api.requests

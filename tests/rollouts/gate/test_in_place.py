@@ -17,7 +17,7 @@ from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
 from guards.core.wording.run.remarks import collect_info_findings
-from guards.runner import attention, gatekeeper, own_workflow, permit_writer
+from guards.runner import attention, gate_updater, gatekeeper, own_workflow, permit_writer
 from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot
 from tests.support.core.updates import updated, updating
@@ -151,7 +151,7 @@ def test_second_in_place_update_of_a_machine_gets_no_permit_if_the_run_has_lost_
     write, journal, session = Mock(), Mock(), Mock(scope=CP, not_held_reason="")
     session.lock = Mock(lost_reason="", confirm_unchanged=lambda: alone, lease_state=LeaseState())
     monkeypatch.setattr(permit_writer, "write_gate", write)
-    monkeypatch.setattr(permit_writer, "matches_stored_status", Mock(return_value=False))
+    monkeypatch.setattr(gate_updater, "matches_stored_status", Mock(return_value=False))
     monkeypatch.setattr(attention, "try_publish_attention", Mock())
     monkeypatch.setattr(
         gatekeeper, "probe_enforcement", Mock(return_value=Mock(inactive_reason=None, no_expiry_reason="no clock"))

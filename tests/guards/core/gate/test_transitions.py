@@ -7,11 +7,11 @@ import pytest
 from guards.core.gate.transitions import (
     grant_permits,
     renew_permits,
-    revoke_permits,
     revoke_unwanted_permits,
     time_until_next_deadline,
 )
 from guards.core.history import ReplacementChanged
+from guards.core.permits import revoke_permits
 from guards.core.replacements import ReplacementRecords
 from guards.core.wording.run.machine_events import replacement_events
 from tests.support.core.builders import NOON, after
