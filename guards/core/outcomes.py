@@ -1,13 +1,13 @@
 """The results of evaluating preconditions."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
 from guards.shared.messages.remedies import Remedy
-from guards.shared.messages.rules import RuleId
-from guards.shared.preconditions import Probe
+from guards.shared.messages.rules import RuleId, look_up_rule
+from guards.shared.preconditions import Probe, is_waived
 from guards.shared.values import TalosInstallation
 
 
@@ -44,6 +44,23 @@ class PreconditionOutcome:
     """How to remove the cause. The waiver is added later."""
     lacks_kubeconfig: bool = False
     """Whether the result is UNKNOWN because the cluster is not connected, which only an operator can change."""
+
+    @property
+    def key(self) -> str:
+        """`RULE/NAME`, which a user lists to waive it."""
+        return f"{self.rule}/{self.object_name}"
+
+    @property
+    def needs_commit(self) -> bool:
+        """Whether it has failed, and only a new commit can fix that."""
+        return self.status is Status.FAILED and look_up_rule(self.rule).needs_spec_change
+
+    def is_waived(self, waivers: Iterable[str]) -> bool:
+        return is_waived(waivers, self.rule, self.object_name)
+
+    def is_unmet(self, waivers: Iterable[str]) -> bool:
+        """Return whether it withholds permits: it has failed or is unknown, and is not waived."""
+        return self.status is not Status.SKIPPED and not self.is_waived(waivers)
 
 
 @dataclass(frozen=True, slots=True)

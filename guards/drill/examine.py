@@ -18,8 +18,10 @@ from guards.checks.evaluator import Evaluator
 from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.checks.session import WorkloadCluster
-from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, outcome_to_finding, unmet_preconditions
 from guards.core.gate.machines.order import outdated_in_deletion_order
+from guards.core.gate.preconditions.findings import outcome_to_finding
+from guards.core.gate.preconditions.probe_rules import RULES_BY_PROBE
+from guards.core.gate.preconditions.unmet import unmet_preconditions
 from guards.core.model import Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
@@ -45,7 +47,7 @@ from guards.shared.argo.trials import ROWS_OUTPUT
 from guards.shared.check_specs import decode_checks
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.sentences import format_with_remedies
-from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, parse_probes
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
@@ -160,7 +162,7 @@ def _probe_row(parameters: Parameters, probe: Probe, outcomes: Sequence[Precondi
     skipped = []
     warnings = []
     for outcome in outcomes:
-        if is_waived(parameters.waive, outcome.rule, outcome.object_name):
+        if outcome.is_waived(parameters.waive):
             continue
         if outcome.is_warning and probe in PER_MACHINE_PROBES:
             # A storage probe warns about a rule that it has evaluated and found met, so the row still passes.

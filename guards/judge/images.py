@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
+from guards.core.gate.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
 from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image, ImageProblem, image_from_reference, merge_problems
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import find_os_images
 from guards.judge.required_image import RequiredImage

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from guards.core.preconditions.images import image_from_url, parse_url_host
+from guards.core.gate.preconditions.images import image_from_url, parse_url_host
 from guards.judge.required_image import RequiredImage, image_at_address, is_literal_image
 from guards.judge.successor import ConfigObject
 from guards.shared.located import YamlNode

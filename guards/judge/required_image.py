@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass
 
-from guards.core.preconditions.images import Image, image_from_url
+from guards.core.gate.preconditions.images import Image, image_from_url
 from guards.judge.successor import ConfigObject
 from guards.shared.located import YamlNode
 

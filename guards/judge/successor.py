@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from guards.core.gate.preconditions.images import Image, ImageProblem
 from guards.core.model import Pool, Strategy
-from guards.core.preconditions.images import Image, ImageProblem
 from guards.parameters import Scope
 from guards.shared import yaml_reading
 from guards.shared.located import SourceLocation, YamlNode

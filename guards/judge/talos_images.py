@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from guards.core.preconditions.images import Image, Mirror, MirrorEndpoint, image_from_reference
+from guards.core.gate.preconditions.images import Image, Mirror, MirrorEndpoint, image_from_reference
 from guards.judge.required_image import RequiredImage, is_literal_image
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED

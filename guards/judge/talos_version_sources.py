@@ -17,7 +17,7 @@ machine may not get as it is written. A function returns None if the objects do 
 import re
 from dataclasses import dataclass
 
-from guards.core.preconditions.images import redact_url
+from guards.core.gate.preconditions.images import redact_url
 from guards.judge.os_images import find_image_versions
 from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor

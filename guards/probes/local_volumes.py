@@ -167,7 +167,4 @@ def _was_held_key(pool: Pool) -> tuple[str, str]:
 
 
 def _has_unwaived_failure(outcomes: list[PreconditionOutcome], policy: VolumePolicy) -> bool:
-    for outcome in outcomes:
-        if outcome.status is Status.FAILED and not is_waived(policy.waivers, outcome.rule, outcome.object_name):
-            return True
-    return False
+    return any(outcome.status is Status.FAILED and not outcome.is_waived(policy.waivers) for outcome in outcomes)

@@ -6,8 +6,8 @@ Node's machine.
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from guards.core.gate.conditions.preconditions import pools_to_replace
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.preconditions.unmet import pools_to_replace
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.kube.access import MACHINE

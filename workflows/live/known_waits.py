@@ -8,10 +8,10 @@ a rule needs a result that the CLI lacks, the wait says that the result is unkno
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import RULES_BY_PROBE
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal
+from guards.core.gate.preconditions.probe_rules import RULES_BY_PROBE
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.waits import find_waits
 from guards.core.lease_state import LeaseState, is_run_under_way

@@ -7,7 +7,8 @@
 5. `waits`: the delays that the user has configured, such as soak time and checks, with a table of their own.
 6. `transitions`: turns the permits of the allowed removals into the next status of the RolloutPermit.
 
-`conditions` has one module for each subject of a hold or a wait. Below it, `replacements` decides when an earlier
+`preconditions` has the reasons, known in advance, not to replace a machine.
+`conditions` has one module for each other subject of a hold or a wait. Below it, `replacements` decides when an earlier
 replacement is complete, and `machines` has the facts.
 
 docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.wording` only reports: it cannot

@@ -28,12 +28,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate.conditions.data_safety import machines_with_data
-from guards.core.gate.conditions.preconditions import are_preconditions_current
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import PoolGatePlan, is_in_step, plan, waits_of_removal
+from guards.core.gate.preconditions.unmet import are_preconditions_current
 from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.gate.replacements.hooks import (
     are_after_hooks_due,

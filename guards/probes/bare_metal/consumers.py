@@ -4,7 +4,7 @@ An infrastructure machine is the provider's counterpart of a Machine, such as a 
 the *consumer* of the host that the provider assigns to it.
 """
 
-from guards.core.preconditions.hosts import HostClaim
+from guards.core.gate.preconditions.hosts import HostClaim
 from guards.kube.fields import get_list, get_str, is_deleting, require_str
 from guards.kube.ports import Object
 

@@ -8,11 +8,11 @@ and the provider must be able to power-cycle it. The modules `sidero` and `metal
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import pools_to_replace
+from guards.core.gate.preconditions.host_supply import compute_host_demands, host_outcomes, machines_to_replace
+from guards.core.gate.preconditions.hosts import Inventory
+from guards.core.gate.preconditions.unmet import pools_to_replace
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.preconditions.host_supply import compute_host_demands, host_outcomes, machines_to_replace
-from guards.core.preconditions.hosts import Inventory
 from guards.kube.access import INFRA_GROUP
 from guards.kube.errors import NotServed
 from guards.kube.ports import Object

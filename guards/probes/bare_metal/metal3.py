@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
+from guards.core.gate.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.core.model import Pool
-from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.kube.access import CAPI_GROUP, INFRA_GROUP, METAL3_GROUP
 from guards.kube.capi.conditions import get_condition
 from guards.kube.fields import (

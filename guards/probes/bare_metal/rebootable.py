@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
+from guards.core.gate.preconditions.host_supply import machines_to_replace
+from guards.core.gate.preconditions.hosts import Host, HostProblem, HostState, Inventory
 from guards.core.model import Machine
-from guards.core.preconditions.host_supply import machines_to_replace
-from guards.core.preconditions.hosts import Host, HostProblem, HostState, Inventory
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.probes.context import ProbeContext
 from guards.shared.naming import talosconfig_key

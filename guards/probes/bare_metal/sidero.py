@@ -6,15 +6,15 @@ marks it as clean.
 
 Without a spare host, a successor needs the Server that the old machine frees. If the new template names a ServerClass
 without that Server, for example, the pool stays one machine short. `read_inventory` only collects the facts, and
-`guards.core.preconditions.hosts` judges them.
+`guards.core.gate.preconditions.host_supply` judges them.
 """
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
+from guards.core.gate.preconditions.hosts import Host, HostProblem, HostState, Inventory, TemplateMatch
 from guards.core.model import Pool
-from guards.core.preconditions.hosts import Host, HostProblem, HostState, Inventory, TemplateMatch
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, INFRA_GROUP, SIDERO_GROUP
 from guards.kube.fields import get_bool, get_dict, get_field, get_list, get_str, get_str_list, is_deleting, require_str
 from guards.kube.ports import Object

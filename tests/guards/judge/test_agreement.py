@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 import yaml
 
-from guards.core.gate.conditions.preconditions import reasons_not_to_start
+from guards.core.gate.preconditions.images import Image, ImageProblem
+from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.outcomes import Status
 from guards.core.poll import Poll
-from guards.core.preconditions.images import Image, ImageProblem
 from guards.core.run_state import RunState
 from guards.judge import rules
 from guards.kube.access import BOOTSTRAP_GROUP, INFRA_GROUP, Kind

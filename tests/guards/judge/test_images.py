@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from guards.core.gate.preconditions.images import Image
 from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image
 from guards.judge.rules import judge
 from guards.judge.successor import Capabilities, Successor
 from guards.probes import images

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 import yaml
 
+from guards.core.gate.preconditions.images import Image, ImageProblem, image_from_reference
 from guards.core.outcomes import Status
-from guards.core.preconditions.images import Image, ImageProblem, image_from_reference
 from guards.judge.successor import NO_LOCATION, ConfigObject, Successor
 from guards.judge.talos_images import require_images
 from guards.shared.located import to_node

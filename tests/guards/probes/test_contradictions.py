@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.volumes import find_wipe_blockers
+from guards.core.gate.preconditions.volumes import find_wipe_blockers
 from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
 from guards.core.wording.reports.storage_setup import upcoming_storage_failures

@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from guards.core.gate.preconditions.disruption_budgets import DRAIN_LABEL, find_drain_obstacles, namespaces_to_inspect
 from guards.core.model import Machine
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.preconditions.disruption_budgets import DRAIN_LABEL, find_drain_obstacles, namespaces_to_inspect
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes import disruption_budgets as probe

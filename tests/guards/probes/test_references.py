@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.preconditions import reasons_not_to_start
+from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.wording.reports.gate_summary import report_gate_state

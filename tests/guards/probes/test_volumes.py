@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.plan import plan
+from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.gate.waits import find_waits
 from guards.core.outcomes import ProbeResults, Status
 from guards.core.poll import Poll

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from guards.checks.session import WorkloadCluster
-from guards.core.preconditions.images import inconclusive_problem
+from guards.core.gate.preconditions.images import inconclusive_problem
 from guards.probes import images
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
 from tests.rollouts.workloads.stacks import HOUR, Stack

@@ -15,9 +15,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
-from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.preconditions.blocking import is_precondition_wait
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import open_replacements

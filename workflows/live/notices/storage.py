@@ -12,7 +12,7 @@ from dataclasses import replace
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
-from guards.core.gate.conditions.preconditions import is_outcome_waived, pools_to_replace
+from guards.core.gate.preconditions.unmet import pools_to_replace
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.verdict import Finding
 from guards.kube.errors import KubeError
@@ -124,5 +124,7 @@ def _volume_outcomes(
     outcomes = prober.with_results(poll.snapshot).probe_results.outcomes_by_probe[Probe.LOCAL_VOLUMES]
 
     # Every pool reports the same volumes, so outcomes with the same text are merged.
-    outcomes_by_text = {outcome.message: outcome for outcome in outcomes if not is_outcome_waived(poll, outcome)}
+    outcomes_by_text = {
+        outcome.message: outcome for outcome in outcomes if not outcome.is_waived(poll.parameters.waive)
+    }
     yield from outcomes_by_text.values()

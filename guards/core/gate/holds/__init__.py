@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
 from guards.core.gate.conditions.named_machine import go_ahead_holds
-from guards.core.gate.conditions.preconditions import precondition_holds
 from guards.core.gate.conditions.priority import skips_the_queue, skips_the_schedule
 from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
@@ -24,6 +23,7 @@ from guards.core.gate.holds.quorum import quorum_holds
 from guards.core.gate.holds.replacements import open_replacement_holds
 from guards.core.gate.holds.request import Hold, PermitRequest
 from guards.core.gate.machines.removals import Loss
+from guards.core.gate.preconditions.blocking import precondition_holds
 from guards.core.verdict import Finding
 
 

@@ -19,13 +19,13 @@ a queued one pass and a repair run have rules of their own. For any other, these
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import reasons_not_to_start
 from guards.core.gate.conditions.priority import precedes_control_plane, takes_only_failed_successors
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds.order import control_plane_run_holds
 from guards.core.gate.machines.removals import Removal, is_named_retry
 from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.gate.plan import PoolGatePlan, is_any_unavailable, permits_to_grant, plan
+from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.gate.replacements.records import retried_records
 from guards.core.model import Pool
 from guards.core.poll import Poll

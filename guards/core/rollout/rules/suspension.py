@@ -12,12 +12,12 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.conditions.heartbeats import is_blocked_by_heartbeats, is_heartbeat_failure
-from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.plan import is_in_step, plan
+from guards.core.gate.preconditions.blocking import is_precondition_wait
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_check_wait, is_failing_check
 from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll, is_available

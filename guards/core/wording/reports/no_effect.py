@@ -6,9 +6,10 @@ therefore only informational, so that an operator can repeat the same command.
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.preconditions import RULES_BY_PROBE, pools_to_replace, precondition_outcomes
 from guards.core.gate.machines.damage import damaged_uids
 from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.preconditions.probe_rules import RULES_BY_PROBE
+from guards.core.gate.preconditions.unmet import pools_to_replace, precondition_outcomes
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope

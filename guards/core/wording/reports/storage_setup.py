@@ -6,10 +6,10 @@ the rollout, so the run reports the failure in advance, and the operator can cor
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.removals import removal_candidates
 from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.preconditions.volumes import find_wipe_blockers, machines_to_wipe
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
@@ -32,7 +32,7 @@ def upcoming_storage_failures(poll: Poll) -> list[Finding]:
 
     findings: dict[str, Finding] = {}
     for outcome in _upcoming_blockers(poll, pool_plans):
-        key = f"{outcome.rule}/{outcome.object_name}"
+        key = outcome.key
         is_setup_failure = outcome.rule == "storage-setup" and outcome.status is Status.FAILED
         if is_setup_failure and key not in wait_keys and key not in findings:
             text = f"will be held when its turn comes: {outcome.message}"

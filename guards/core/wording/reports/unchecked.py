@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.preconditions import is_outcome_waived, precondition_outcomes
+from guards.core.gate.preconditions.unmet import precondition_outcomes
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
@@ -24,7 +24,7 @@ def unchecked_preconditions(poll: Poll) -> Iterator[Finding]:
 
 def unchecked_finding(poll: Poll, outcome: PreconditionOutcome) -> Finding | None:
     """Return the finding for an outcome that is waived or skipped, or None if the outcome blocks permits."""
-    if is_outcome_waived(poll, outcome):
+    if outcome.is_waived(poll.parameters.waive):
         return Finding(outcome.rule, f"waived: {outcome.message}", subject=outcome.pool_reference)
     if outcome.status is not Status.SKIPPED:
         return None

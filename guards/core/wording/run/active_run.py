@@ -11,10 +11,10 @@ make the run fail or time out. A waiting run only reports them, because no machi
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.preconditions import is_precondition_wait
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.preconditions.blocking import is_precondition_wait
 from guards.core.lease_state import ActionState, RemediationRecord
 from guards.core.model import Machine
 from guards.core.poll import Poll, may_be_starting

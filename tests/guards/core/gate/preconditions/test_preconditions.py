@@ -9,15 +9,10 @@ from datetime import timedelta
 
 import pytest
 
-from guards.core.gate.conditions.preconditions import (
-    are_preconditions_current,
-    precondition_holds,
-    precondition_waits,
-    reasons_not_to_start,
-    unmet_preconditions,
-)
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
+from guards.core.gate.preconditions.blocking import precondition_holds, precondition_waits
+from guards.core.gate.preconditions.unmet import are_preconditions_current, reasons_not_to_start, unmet_preconditions
 from guards.core.lease_state import Action, LeaseState
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.poll import Poll

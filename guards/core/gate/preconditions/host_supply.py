@@ -16,9 +16,9 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.rules import RuleId

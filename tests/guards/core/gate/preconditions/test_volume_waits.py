@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.preconditions.volumes import MAX_LISTED_VOLUMES, data_loss_outcomes, volume_waits
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.shared.messages.remedies import Purpose, Risk, Step
 from guards.shared.preconditions import Probe

@@ -2,17 +2,10 @@
 
 import pytest
 
-from guards.core.gate.conditions.preconditions import (
-    fix_remedies,
-    is_precondition_wait,
-    pools_to_replace,
-    precondition_holds,
-    precondition_outcomes,
-    precondition_waits,
-    unmet_preconditions,
-    waiver_remedy,
-)
 from guards.core.gate.machines.prediction import predict_removals
+from guards.core.gate.preconditions.blocking import is_precondition_wait, precondition_holds, precondition_waits
+from guards.core.gate.preconditions.findings import fix_remedies, waiver_remedy
+from guards.core.gate.preconditions.unmet import pools_to_replace, precondition_outcomes, unmet_preconditions
 from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.verdict import Wait
 from guards.shared.messages.remedies import Risk

@@ -5,11 +5,11 @@ from unittest.mock import patch
 
 import pytest
 
+from guards.core.gate.preconditions.host_supply import host_outcomes
+from guards.core.gate.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.outcomes import PreconditionOutcome, ProbeResults
 from guards.core.poll import Poll
-from guards.core.preconditions.host_supply import host_outcomes
-from guards.core.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory, TemplateMatch
 from guards.parameters import Scope
 from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import Probe

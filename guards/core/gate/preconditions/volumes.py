@@ -1,6 +1,6 @@
 """Delay a removal that would destroy the data of a volume.
 
-Replacing a machine wipes its host. Probes report the volumes that would not survive. Other preconditions stop the whole
+Replacing a machine wipes its host. Probes report the volumes that would not survive. Other preconditions hold the whole
 rollout, but these delay only a removal that could take the machine with the volume. A machine that has never been Ready
 holds no data, so none of them concerns it.
 """
@@ -14,6 +14,8 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
 from guards.core.gate.machines.tracking import never_ready_successors
+from guards.core.gate.preconditions.findings import describe_outcome
+from guards.core.gate.preconditions.probe_rules import unevaluated_outcome
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
@@ -21,8 +23,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
-from guards.shared.messages.rules import RuleId
-from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, is_waived, parse_probes, waiver_instructions
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, parse_probes, waiver_instructions
 
 MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
@@ -49,7 +50,7 @@ def volume_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
 def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, is_rebuilding: bool) -> Wait:
     """Return the wait for one volume that the removal could destroy, with its remedies."""
     has_failed = outcome.status is Status.FAILED
-    text = outcome.message if has_failed else f"not checked: {outcome.message}"
+    text = describe_outcome(outcome)
     remedies = list(outcome.remedies)
     if not remedies:
         remedies.append(safe_remedy("fix the cause, so that the data survives the wipe"))
@@ -63,8 +64,9 @@ def _volume_wait(poll: Poll, removal: Removal, outcome: PreconditionOutcome, *, 
 
     may_end_by_itself = is_rebuilding and outcome.rule in PER_MACHINE_PROBES[Probe.STORAGE]
     is_urgent = outcome.lacks_kubeconfig or (has_failed and not may_end_by_itself)
-    key = f"{outcome.rule}/{outcome.object_name}"
-    return Wait(outcome.rule, text, key=key, remedies=tuple(remedies), urgent=is_urgent, is_failed_read=not has_failed)
+    return Wait(
+        outcome.rule, text, key=outcome.key, remedies=tuple(remedies), urgent=is_urgent, is_failed_read=not has_failed
+    )
 
 
 def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:
@@ -84,9 +86,7 @@ def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:
 
 def find_wipe_blockers(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
     """Return the outcomes that forbid wiping these machines."""
-    waivers = poll.parameters.waive
-    unmet = (outcome for outcome in data_loss_outcomes(poll, pool, machines) if outcome.status is not Status.SKIPPED)
-    return [outcome for outcome in unmet if not is_waived(waivers, outcome.rule, outcome.object_name)]
+    return [outcome for outcome in data_loss_outcomes(poll, pool, machines) if outcome.is_unmet(poll.parameters.waive)]
 
 
 def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) -> list[PreconditionOutcome]:
@@ -96,19 +96,14 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
         return []
 
     outcomes: list[PreconditionOutcome] = []
-    for probe, rules in PER_MACHINE_PROBES.items():
+    for probe in PER_MACHINE_PROBES:
         probe_outcomes = poll.snapshot.probe_results.outcomes_by_probe.get(probe)
         if probe_outcomes is not None:
             outcomes += _outcomes_about(pool, names_with_data, probe_outcomes)
         elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.is_read_only:
             # An enabled probe without a result counts as unknown, except in a read-only CLI command.
-            outcomes.append(_not_evaluated(pool, rule=rules[0]))
+            outcomes.append(unevaluated_outcome(probe, pool))
     return outcomes
-
-
-def _not_evaluated(pool: Pool, rule: RuleId) -> PreconditionOutcome:
-    text = f"{rule} has not been evaluated"
-    return PreconditionOutcome(rule, Status.UNKNOWN, pool_reference=pool.reference, object_name=pool.name, message=text)
 
 
 def _names_with_data(poll: Poll, machines: Collection[Machine]) -> set[str]:
