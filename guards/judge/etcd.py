@@ -14,24 +14,23 @@ from typing import NamedTuple
 from guards.core.gate.machines.versions import NEWEST_LISTED_TALOS, default_etcd_version
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
-from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos_images import ETCD, INSTALLER, image_tag, images_by_component
 from guards.judge.talos_version_sources import find_declared_talos, find_running_talos
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
 _REMEDY = "keep or restore the control plane's versions of Talos and etcd in git, and revert only the workers"
-_WITHOUT_EXPERIMENTAL_FLAGS = (3, 7)
+_WITHOUT_EXPERIMENTAL_FLAGS = Version(3, 7)
 """The etcd that has removed the flags which Talos passes up to 1.13, so that it does not start there."""
 
 
 class _Etcd(NamedTuple):
     """The etcd of one machine."""
 
-    version: MinorVersion | None  # None if it is unknown
+    version: Version | None  # None if it is unknown
     origin: str  # such as "Talos v1.13"
     is_pinned: bool = False
     is_certain: bool = True
-    unlisted_talos: MinorVersion | None = None  # set if its Talos is newer than the table; `version` is then a minimum
+    unlisted_talos: Version | None = None  # set if its Talos is newer than the table; `version` is then a minimum
 
     def is_at_least(self, other: "_Etcd") -> bool:
         """Return whether it is known to be no older than the other."""
@@ -73,9 +72,9 @@ def etcd_too_old(successor: Successor) -> Iterator[RuleFinding]:
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, node, text)
         return
 
-    older, newer = (f"etcd {major}.{minor}" for major, minor in (joining.version, min(versions)))
+    newer = f"etcd {min(versions)}"
     newer += " or newer" if any(member.unlisted_talos for member in members) else ""
-    text = f"{joining.origin} brings {older}, which cannot join"
+    text = f"{joining.origin} brings etcd {joining.version}, which cannot join"
     if is_offline:
         text += f" once every other member runs {newer}, as in the earlier commit. `plan --context` tells if they do"
     else:
@@ -102,7 +101,7 @@ def _find_members(successor: Successor) -> list[_Etcd]:
         if pinned:
             members.append(pinned)
         elif talos := parse_minor_version(member.talos_version):
-            members.append(_etcd_of_talos(talos, f"Talos {format_minor_version(talos)}"))
+            members.append(_etcd_of_talos(talos, f"Talos {talos.tag}"))
         else:
             members.append(_Etcd(None, "a member whose Node reports no Talos"))
     return members
@@ -125,11 +124,11 @@ def _bundled_etcd(successor: Successor) -> _Etcd:
     talos = running or find_declared_talos(successor)
     if talos is None:
         return _Etcd(None, "the Talos that it installs")
-    origin = f"{'Talos' if running else 'talosVersion'} {format_minor_version(talos.version)}"
+    origin = f"{'Talos' if running else 'talosVersion'} {talos.version.tag}"
     return _etcd_of_talos(talos.version, origin, is_certain=bool(running) and talos.is_certain)
 
 
-def _etcd_of_talos(talos: MinorVersion, origin: str, *, is_certain: bool = True) -> _Etcd:
+def _etcd_of_talos(talos: Version, origin: str, *, is_certain: bool = True) -> _Etcd:
     unlisted_talos = talos if talos > NEWEST_LISTED_TALOS else None
     return _Etcd(default_etcd_version(talos), origin, is_certain=is_certain, unlisted_talos=unlisted_talos)
 

@@ -5,9 +5,9 @@ deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried,
 29, and 24 also stands for 1.23. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
 """
 
-from guards.talos.versions import MinorVersion
+from guards.shared.versions import Version
 
-NEWEST: MinorVersion = (1, 37)
+NEWEST = Version(1, 37)
 """The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
 API_SERVER = "kube-apiserver"
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -15,12 +15,12 @@ SCHEDULER = "kube-scheduler"
 KUBELET = "kubelet"
 
 
-def _index_by_name(names_by_minor: dict[int, str]) -> dict[str, MinorVersion]:
+def _index_by_name(names_by_minor: dict[int, str]) -> dict[str, Version]:
     """Turn a table such as `{24: "a b"}` into `{"a": (1, 24), "b": (1, 24)}`."""
     versions = {}
     for number, names in names_by_minor.items():
         for name in names.split():
-            versions[name] = (1, number)
+            versions[name] = Version(1, number)
     return versions
 
 

@@ -16,7 +16,7 @@ from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos_images import component_images, find_installer_image, require_images
 from guards.shared.located import YamlNode
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import parse_minor_version
 
 _TEMPLATES_WITH_A_TALOS_IMAGE = ("Metal3MachineTemplate", "MetalMachineTemplate")
 _OFFLINE_MESSAGE = "whether the images exist; a run looks them up if preconditions.images is on"

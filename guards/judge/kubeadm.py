@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.versions import parse_version_numbers, versions_agree
 from guards.shared.located import YamlNode
+from guards.shared.versions import Version, parse_version, scan_version
 
 _VERSION_IN_SCRIPT = re.compile(
     r"(?:(?:kubernetes|k8s|kube|kubelet|kubeadm)_?version=|\bkube(?:let|adm)[=-]|/core:/stable:/|dl\.k8s\.io/(?:release/)?)"
@@ -22,11 +22,11 @@ _VERSION_IN_SCRIPT = re.compile(
 )
 """A Kubernetes version in a shell variable, a package name, a package repository or a download address."""
 _COMMENT = re.compile(r"(^|\s)#.*")
-_NEEDS_BINDING = {(1, 33): 12, (1, 34): 8, (1, 35): 5, (1, 36): 1}
+_NEEDS_BINDING = {Version(1, 33): 12, Version(1, 34): 8, Version(1, 35): 5, Version(1, 36): 1}
 """The first patch of each Kubernetes minor version whose API server reaches the kubelets only through the
 ClusterRoleBinding `kubeadm:apiserver-kubelet-client`. Later minor versions all need it.
 """
-_CREATES_BINDING = {(1, 11): 11, (1, 12): 8, (1, 13): 2}
+_CREATES_BINDING = {Version(1, 11): 11, Version(1, 12): 8, Version(1, 13): 2}
 """The first patch of each minor version of the kubeadm control-plane provider that creates this binding.
 
 Source of both: the troubleshooting page of Cluster API 1.14, and workload_cluster_rbac.go at these tags.
@@ -37,14 +37,14 @@ _PROVIDER_IMAGE = re.compile(r"(?:.*/)?kubeadm-control-plane-controller(?:-\w+)?
 def commands_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if a boot script seems to install another Kubernetes version than the pool's."""
     config = successor.kubeadm_config
-    pool_version = parse_version_numbers(successor.version.text())
+    pool_version = parse_version(successor.version.text())
     if config is None or not pool_version:
         return
 
     for field, script in _boot_scripts(config):
         code = _COMMENT.sub("", script.text())
         for script_version in _VERSION_IN_SCRIPT.findall(code):
-            if not versions_agree(parse_version_numbers(script_version), pool_version):
+            if not scan_version(script_version).agrees_with(pool_version):
                 text = (
                     f"{field} names Kubernetes v{script_version}, but {successor.pool} has version "
                     f"{successor.version.text()}; if it installs Kubernetes, change the version there too"
@@ -69,36 +69,33 @@ def provider_too_old(successor: Successor) -> Iterator[RuleFinding]:
     """
     before = successor.before_change
     version = successor.version.text()
-    provider_version = parse_version_numbers(successor.kubeadm_provider_version)
+    provider_version = parse_version(successor.kubeadm_provider_version)
     if not before or not successor.is_control_plane or successor.bootstrap_kind != "KubeadmConfig":
         return
     if not needs_kubelet_binding(before.version.text(), version):
         return
-    if not _is_complete(provider_version) or _has_reached(provider_version, _CREATES_BINDING):
+    if not (provider_version and provider_version.has_patch) or _has_reached(provider_version, _CREATES_BINDING):
         return
 
-    installed_release = "v" + ".".join(map(str, provider_version))
     text = (
-        f"the rollout to {version} gets stuck under Cluster API {installed_release}, which does not "
+        f"the rollout to {version} gets stuck under Cluster API {provider_version.tag}, which does not "
         "create the ClusterRoleBinding kubeadm:apiserver-kubelet-client; first upgrade the kubeadm control-plane "
         f"provider to {_find_fixed_release(provider_version)} or later, or create that binding"
     )
     yield RuleFinding(RuleLevel.WARNING, successor.pool, successor.version, text)
 
 
-def _find_fixed_release(provider_version: tuple[int, ...]) -> str:
+def _find_fixed_release(provider_version: Version) -> str:
     """Return the nearest later release of the provider that creates the binding."""
-    installed_series = provider_version[0], provider_version[1]
-    oldest_fixed_series = min(_CREATES_BINDING)
-    major, minor = max(installed_series, oldest_fixed_series)
-    return f"v{major}.{minor}.{_CREATES_BINDING[major, minor]}"
+    minor = max(provider_version.minor, min(_CREATES_BINDING))
+    return Version(*minor, _CREATES_BINDING[minor]).tag
 
 
 def needs_kubelet_binding(old_version: str, new_version: str) -> bool:
     """Return whether this upgrade is the first that needs the ClusterRoleBinding."""
-    old = parse_version_numbers(old_version)
-    new = parse_version_numbers(new_version)
-    if not _is_complete(old) or not _is_complete(new):
+    old = parse_version(old_version)
+    new = parse_version(new_version)
+    if not (old and old.has_patch and new and new.has_patch):
         return False
     return _has_reached(new, _NEEDS_BINDING) and not _has_reached(old, _NEEDS_BINDING)
 
@@ -115,14 +112,8 @@ def release_from_images(images: Iterable[str], pinned: Iterable[str] = ()) -> st
     return releases.pop() if len(releases) == 1 else ""
 
 
-def _is_complete(version: tuple[int, ...]) -> bool:
-    """Return whether the version has a major, a minor and a patch number."""
-    return len(version) >= 3
-
-
-def _has_reached(version: tuple[int, ...], first_patches: dict[tuple[int, int], int]) -> bool:
+def _has_reached(version: Version, first_patches: dict[Version, int]) -> bool:
     """Return whether a complete version has the change that these patches introduced."""
-    series = version[0], version[1]
-    if series in first_patches:
-        return version[2] >= first_patches[series]
-    return series > max(first_patches)
+    if version.minor in first_patches:
+        return version[2] >= first_patches[version.minor]
+    return version.minor > max(first_patches)

@@ -18,6 +18,7 @@ from guards.core.gate.preconditions.images import image_from_url, parse_url_host
 from guards.judge.required_image import RequiredImage, image_at_address, is_literal_image
 from guards.judge.successor import ConfigObject
 from guards.shared.located import YamlNode
+from guards.shared.versions import Version
 
 _ADDRESS_FIELD = re.compile(r"(image|url|uri|checksum)$", re.IGNORECASE)
 _DISK_IMAGE_FIELD = re.compile(r"(containerDisk\.image|source\.(http|registry)\.url|customImage)$")
@@ -149,7 +150,7 @@ class ImageName(NamedTuple):
 
     field_path: str
     yaml_node: YamlNode
-    versions: list[tuple[int, ...]]  # 1.Y or 1.Y.Z
+    versions: list[Version]  # 1.Y or 1.Y.Z
 
 
 def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
@@ -165,10 +166,10 @@ def find_image_versions(template: ConfigObject) -> Iterator[ImageName]:
                 yield ImageName("IMG_URL", required.yaml_node, _versions_in(required.image.display_name))
 
 
-def _versions_in(text: str) -> list[tuple[int, ...]]:
+def _versions_in(text: str) -> list[Version]:
     name = unquote(urlsplit(text).path) if parse_url_host(text) else text
     versions = []
     for match in _VERSION.finditer(name[:_MAX_SEARCHED_CHARS]):
         numbers = [int(group) for group in match.groups() if group]
-        versions.append((1, *numbers))
+        versions.append(Version(1, *numbers))
     return versions

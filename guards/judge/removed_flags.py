@@ -19,12 +19,11 @@ from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.flag_table import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos.rendering import RenderedConfig, render_config
 from guards.judge.talos_images import image_tag, images_by_component
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
 _BOOLEANS = {
     **dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True),
@@ -58,7 +57,7 @@ _DOCUMENT_KINDS = {
 }
 """The documents that configure the components from Talos 1.14 on."""
 _MAIN_KIND, _ = MAIN_DOCUMENT  # the kind of the document that has the sections `machine` and `cluster`
-_KUBERNETES_2 = (2, 0)  # there is none, so a tag of 2.0 or higher follows the image's own numbering
+_KUBERNETES_2 = Version(2, 0)  # there is none, so a tag of 2.0 or higher follows the image's own numbering
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -76,7 +75,7 @@ class Component:
     """A Kubernetes program on the new machine, such as the kubelet, with the settings that it is given."""
 
     name: str
-    version: MinorVersion
+    version: Version
     flags: tuple[Setting, ...]  # in command-line order, with `-` for each `_` in a name, as the components do
     config_file_feature_gates: tuple[Setting, ...] = ()  # those of the kubelet
     is_certain: bool = True  # False if the image's tag shows no Kubernetes version, so that the pool's is assumed
@@ -108,8 +107,8 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
     newest_version = max((component.version for component in configured_components), default=flag_table.NEWEST)
     if newest_version > flag_table.NEWEST:
         text = (
-            f"which flags and feature gates Kubernetes {format_minor_version(newest_version)} has removed; "
-            f"this release knows them up to {format_minor_version(flag_table.NEWEST)}, "
+            f"which flags and feature gates Kubernetes {newest_version.tag} has removed; "
+            f"this release knows them up to {flag_table.NEWEST.tag}, "
             "so read the release notes of Kubernetes"
         )
         yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
@@ -118,7 +117,7 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
 def _make_finding(component: Component, setting: Setting, description: str) -> RuleFinding:
     level = RuleLevel.ERROR
     text = (
-        f"{component.name} {format_minor_version(component.version)} does not start with {description}; "
+        f"{component.name} {component.version.tag} does not start with {description}; "
         f"remove it from {setting.field_path} in git"
     )
     # The version is uncertain if the image's tag does not show it. The setting's object is uncertain if the machine
@@ -178,7 +177,7 @@ def _refused_gates(component: Component) -> Iterator[_InvalidSetting]:
             )
 
 
-def _contradicts_lock(gate: _FeatureGate, version: MinorVersion) -> bool:
+def _contradicts_lock(gate: _FeatureGate, version: Version) -> bool:
     lock = flag_table.LOCKED_GATES.get(gate.setting.name)
     if lock is None or gate.is_enabled is None:
         return False
@@ -198,7 +197,7 @@ def _effective_gates(component: Component) -> dict[str, _FeatureGate]:
     return gates
 
 
-def _emulated_version(component: Component) -> MinorVersion | None:
+def _emulated_version(component: Component) -> Version | None:
     """Return the version whose locks apply, or None if it is unknown.
 
     With `--emulated-version`, a component behaves like an older release. That unlocks the feature gates which were
@@ -224,7 +223,7 @@ def _split_flag_values(component: Component, *flag_names: str) -> Iterator[tuple
                 yield flag, entry.strip()
 
 
-def _is_in_effect(since: MinorVersion | None, version: MinorVersion) -> bool:
+def _is_in_effect(since: Version | None, version: Version) -> bool:
     """Return whether a change made in the version `since` applies to `version`. None stands for no change."""
     return since is not None and since <= version
 
@@ -243,7 +242,7 @@ def _find_components(successor: Successor) -> list[Component]:
     return [component for component in candidates if component.flags or component.config_file_feature_gates]
 
 
-def _kubeadm_components(successor: Successor, config: ConfigObject, pool_version: MinorVersion) -> Iterator[Component]:
+def _kubeadm_components(successor: Successor, config: ConfigObject, pool_version: Version) -> Iterator[Component]:
     # A replacement always joins, so initConfiguration does not apply to it.
     flags = _kubeadm_flags(config, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
     yield Component(KUBELET, pool_version, tuple(flags))
@@ -264,7 +263,7 @@ def _kubeadm_flags(config: ConfigObject, *path: str) -> Iterator[Setting]:
         yield Setting(_normalize_flag_name(entry.text("name")), value_node, config, field_path)
 
 
-def _talos_components(successor: Successor, pool_version: MinorVersion) -> Iterator[Component]:
+def _talos_components(successor: Successor, pool_version: Version) -> Iterator[Component]:
     yield _talos_component(successor, KUBELET, ("machine", "kubelet"), pool_version)
     if successor.is_control_plane:
         for name, key in _CONTROL_PLANE_KEYS.items():
@@ -272,9 +271,7 @@ def _talos_components(successor: Successor, pool_version: MinorVersion) -> Itera
                 yield _talos_component(successor, name, ("cluster", key), pool_version)
 
 
-def _talos_component(
-    successor: Successor, name: str, section: tuple[str, str], pool_version: MinorVersion
-) -> Component:
+def _talos_component(successor: Successor, name: str, section: tuple[str, str], pool_version: Version) -> Component:
     """Collect a component's settings from its `section` of the main Talos document, and from its own document."""
     rendered_config = render_config(successor)
     flags = list(_talos_settings(rendered_config, _MAIN_KIND, *section, "extraArgs"))
@@ -314,7 +311,7 @@ def _talos_settings(rendered_config: RenderedConfig, kind: str, *path: str) -> I
                 yield Setting(_normalize_flag_name(name), value_node, patch.config_object, location)
 
 
-def _image_version(successor: Successor, component_name: str) -> MinorVersion | None:
+def _image_version(successor: Successor, component_name: str) -> Version | None:
     """Return the Kubernetes version in the tag of a component's image, or None if there is none."""
     images = images_by_component(successor)
     if component_name not in images:

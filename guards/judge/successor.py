@@ -18,7 +18,7 @@ from guards.core.model import Pool, Strategy
 from guards.parameters import Scope
 from guards.shared import yaml_reading
 from guards.shared.located import SourceLocation, YamlNode
-from guards.talos.versions import MinorVersion
+from guards.shared.versions import Version
 
 if TYPE_CHECKING:
     from guards.talos.talosctl import Talosctl
@@ -146,7 +146,7 @@ class Successor:
     cluster_network: YamlNode | None = None  # the Cluster's `spec.clusterNetwork`
     control_plane_provider: str = ""  # such as `talos-community`; empty if it is unknown
     talos_provider_releases: frozenset[str] = frozenset()  # of the bootstrap provider, such as `0.6.12`; normally one
-    provider_talos_version: MinorVersion | None = None  # the Talos that the bootstrap provider is built on
+    provider_talos_version: Version | None = None  # the Talos that the bootstrap provider is built on
     kubeadm_provider_version: str = ""  # of the control-plane provider, such as `v1.12.3`; empty if it is unknown
     skipped_preflight_checks: tuple[str, ...] = ()  # those that Cluster API skips for a MachineDeployment
     is_rolling: bool = False  # whether the pool's machines are known to be replaced

@@ -21,13 +21,13 @@ from guards.core.gate.preconditions.images import redact_url
 from guards.judge.os_images import find_image_versions
 from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS, format_minor_version
+from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal_mode
 from guards.judge.talos_images import find_installer_image, image_tag
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
 _TALOS_RELEASE_TAG = re.compile(r"v\d+\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
@@ -40,7 +40,7 @@ _INITRD_VERSION = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-
 class TalosVersion:
     """One of a new machine's four Talos versions, and how it is known."""
 
-    version: MinorVersion
+    version: Version
     description: str  # for a message, such as `the installer of Talos v1.12.3`
     is_certain: bool  # False if the version is only a guess, so that a mismatch is a warning
 
@@ -63,7 +63,7 @@ def find_declared_talos(successor: Successor) -> TalosVersion | None:
     version = parse_minor_version(node.text())
     if version is None:
         return None
-    description = f"talosVersion {format_minor_version(version)}{_format_location(node)}"
+    description = f"talosVersion {version.tag}{_format_location(node)}"
     return TalosVersion(version, description, is_certain=True)
 
 
@@ -79,7 +79,7 @@ def find_target_talos(successor: Successor) -> TalosVersion | None:
     is_unset = find_talos_version_node(successor) is None
     is_too_new = declared is not None and declared.version > provider_version
     if is_unset or is_too_new:
-        description = f"the bootstrap provider's Talos {format_minor_version(provider_version)}"
+        description = f"the bootstrap provider's Talos {provider_version.tag}"
         return TalosVersion(provider_version, description, is_certain=True)
     return declared
 
@@ -117,10 +117,8 @@ def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
         for numbers in image_name.versions:
             # Both projects have versions 1.x. Accept those from the oldest known Talos to where Kubernetes' begin.
             if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
-                version = (numbers[0], numbers[1])
-                description = (
-                    f"Talos {format_minor_version(version)}, after which {image_name.field_path} of {template} is named"
-                )
+                version = numbers.minor
+                description = f"Talos {version.tag}, after which {image_name.field_path} of {template} is named"
                 return TalosVersion(version, description, is_certain=False)
     return None
 
@@ -156,7 +154,7 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
         is_server_known = successor.assumed_server.is_certain
     else:
         is_server_known = any(server.is_certain for server in successor.candidate_servers or ())
-    description = f"Talos {format_minor_version(version)} of {environment}"
+    description = f"Talos {version.tag} of {environment}"
     return TalosVersion(version, description, is_certain=is_server_known and bool(official_path))
 
 

@@ -16,7 +16,6 @@ from guards.judge.talos.releases import (
     KUBERNETES_RANGE_BY_TALOS,
     TALOS_BY_PROVIDER_RELEASE,
     TESTED_TALOS,
-    format_minor_version,
 )
 from guards.judge.talos.rendering import declared_talos_version, is_generated, resolve_talos_version, talosctl_version
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
@@ -30,14 +29,14 @@ from guards.judge.talos_version_sources import (
 )
 from guards.judge.versions import MAX_QUOTED_VERSION_CHARS, version_waiver_name
 from guards.shared.located import YamlNode
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
-_VERSIONS_WITH_NEW_DOCUMENTS = ((1, 12), (1, 14))
+_VERSIONS_WITH_NEW_DOCUMENTS = (Version(1, 12), Version(1, 14))
 """The values of talosVersion from which a generated configuration has documents that no older Talos knows.
 
 Source: talos/pkg/machinery/config/contract.go.
 """
-_FIRST_VERSION_WITH_SECRETBOX = (1, 3)
+_FIRST_VERSION_WITH_SECRETBOX = Version(1, 3)
 """From this talosVersion on, a generated configuration has a secretbox key in place of the AES-CBC key."""
 _TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 
@@ -45,7 +44,7 @@ _TALOS_VERSION_FORMAT = re.compile(r"v?\d{1,9}\.\d{1,9}($|\.)")
 class _KubernetesVersion(NamedTuple):
     """A Kubernetes version that a new machine runs, and where it is set."""
 
-    version: MinorVersion
+    version: Version
     description: str
     config_object: ConfigObject
     yaml_node: YamlNode
@@ -66,7 +65,7 @@ def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
             oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos.version]
             if kubernetes.version < oldest:
                 text = (
-                    f"{kubernetes.description}, must be {format_minor_version(oldest)} or newer "
+                    f"{kubernetes.description}, must be {oldest.tag} or newer "
                     f"for {talos.description}; correct either in git"
                 )
                 yield _make_finding(successor, talos, kubernetes, text)
@@ -92,10 +91,7 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
 
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
-            text = (
-                f"{kubernetes.description}, at most {format_minor_version(newest)} is supported "
-                f"by {talos.description}; {advice}"
-            )
+            text = f"{kubernetes.description}, at most {newest.tag} is supported by {talos.description}; {advice}"
             yield _make_finding(successor, talos, kubernetes, text)
 
 
@@ -146,7 +142,7 @@ def talos_version_changed(successor: Successor) -> Iterator[RuleFinding]:
     for earlier in dict.fromkeys(earlier_versions):
         if earlier == declared:
             continue
-        old, new = (format_minor_version(version) if version else "its default" for version in (earlier, declared))
+        old, new = (version.tag if version else "its default" for version in (earlier, declared))
         text = f"talosVersion changes from {old} to {new}, so new machines get other defaults than the running ones"
         if successor.is_control_plane and _encrypts_with_aes_cbc(earlier) != _encrypts_with_aes_cbc(declared):
             text += ", including another encryption key, with which they cannot read the cluster's Secrets"
@@ -155,7 +151,7 @@ def talos_version_changed(successor: Successor) -> Iterator[RuleFinding]:
         yield RuleFinding(RuleLevel.WARNING, config, node, text, remedy=remedy)
 
 
-def _encrypts_with_aes_cbc(version: MinorVersion | None) -> bool:
+def _encrypts_with_aes_cbc(version: Version | None) -> bool:
     return version is not None and version < _FIRST_VERSION_WITH_SECRETBOX
 
 
@@ -217,16 +213,16 @@ def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
         oldest = min(KUBERNETES_RANGE_BY_TALOS)
         newest = max(KUBERNETES_RANGE_BY_TALOS)
         subjects.append(
-            f"which Kubernetes versions Talos {format_minor_version(talos.version)} supports; this release knows "
-            f"Talos {format_minor_version(oldest)} to {format_minor_version(newest)}, so read its support matrix"
+            f"which Kubernetes versions Talos {talos.version.tag} supports; this release knows "
+            f"Talos {oldest.tag} to {newest.tag}, so read its support matrix"
         )
 
     target = declared_talos_version(successor) or resolve_talos_version(successor, config)
     if target and target > max(TESTED_TALOS, talosctl_version(successor) or TESTED_TALOS):
-        version = format_minor_version(target)
+        version = target.tag
         subjects.append(
             f"the keys and generated documents of a configuration for Talos {version}; this release knows them up to "
-            f"{format_minor_version(TESTED_TALOS)}, so validate it with talosctl {version}"
+            f"{TESTED_TALOS.tag}, so validate it with talosctl {version}"
         )
 
     for subject in subjects:

@@ -15,7 +15,7 @@ from guards.judge.successor import BLANK_POOL, Successor
 from guards.judge.talos_images import image_tag, kubernetes_images
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import safe_remedy
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import Version, parse_minor_version, parse_version
 
 _MAX_VERSION_CHARS = 99
 
@@ -24,9 +24,8 @@ _NUMBER = r"(0|[1-9]\d{0,8})"
 _FULL_VERSION = re.compile(rf"v?{_NUMBER}\.{_NUMBER}\.{_NUMBER}([-+][-+.\w]*)?", re.ASCII)
 """A version such as `v1.36.1`. The `v` is optional, because the webhooks of Cluster API and its providers add it."""
 _VERSION_WITHOUT_PATCH = re.compile(r"v?\d{1,9}\.\d{1,9}", re.ASCII)
-_FULL_VERSION_PARTS = 3  # major, minor and patch
 MAX_QUOTED_VERSION_CHARS = 40
-MIN_KUBERNETES_IN_NAMES = (1, 20)
+MIN_KUBERNETES_IN_NAMES = Version(1, 20)
 """In an image's name, a lower number is not taken for a Kubernetes version: it may be that of Talos."""
 
 
@@ -95,10 +94,7 @@ def _describe_violation(successor: Successor, rule: str) -> str:
 
 def _is_one_minor_back(old: str, new: str) -> bool:
     old_version = parse_minor_version(old)
-    if old_version is None:
-        return False
-    major, minor = old_version
-    return parse_minor_version(new) == (major, minor - 1)
+    return old_version is not None and parse_minor_version(new) == old_version.add_minors(-1)
 
 
 def _is_parsable(version: str) -> bool:
@@ -128,7 +124,7 @@ def version_format(successor: Successor) -> Iterator[RuleFinding]:
 
 def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if the OS image seems to be named after another Kubernetes version than the pool's."""
-    pool_version = parse_version_numbers(successor.version.text())
+    pool_version = parse_version(successor.version.text())
     if not pool_version or successor.infrastructure is None:
         return
     if successor.uses_talos:  # Talos pulls its kubelet, so the OS image contains none
@@ -136,10 +132,9 @@ def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
 
     for field, node, versions in find_image_versions(successor.infrastructure):
         image_versions = [version for version in versions if version >= MIN_KUBERNETES_IN_NAMES]
-        if image_versions and not any(versions_agree(version, pool_version) for version in image_versions):
-            image_version = ".".join(map(str, image_versions[0]))
+        if image_versions and not any(version.agrees_with(pool_version) for version in image_versions):
             text = (
-                f"the image in {field} is named after v{image_version}, but {successor.pool} has "
+                f"the image in {field} is named after {image_versions[0].tag}, but {successor.pool} has "
                 f"version {successor.version.text()}; unless it installs Kubernetes at boot, change the image too"
             )
             yield RuleFinding(RuleLevel.WARNING, successor.infrastructure, node, text)
@@ -147,14 +142,14 @@ def image_of_another_version(successor: Successor) -> Iterator[RuleFinding]:
 
 def pinned_component(successor: Successor) -> Iterator[RuleFinding]:
     """Warn if a Talos patch pins the kubelet or another component to a version other than the pool's."""
-    pool_version = parse_version_numbers(successor.version.text())
-    if len(pool_version) != _FULL_VERSION_PARTS:
+    pool_version = parse_version(successor.version.text())
+    if pool_version is None or not pool_version.has_patch:
         return
 
     for required in kubernetes_images(successor):
         tag = image_tag(required.image)
-        pinned_version = parse_version_numbers(tag)
-        is_pinned = required.is_explicit and len(pinned_version) == _FULL_VERSION_PARTS
+        pinned_version = parse_version(tag)
+        is_pinned = required.is_explicit and pinned_version and pinned_version.has_patch
         if is_pinned and pinned_version != pool_version:
             text = (
                 f"the {required.role} is pinned to {tag}, so version {successor.version.text()} of "
@@ -169,16 +164,3 @@ def version_waiver_name(successor: Successor) -> str:
     It differs from the pool's name, because a waiver with that name covers the pool's whole configuration.
     """
     return f"{successor.pool.name}/version"
-
-
-def parse_version_numbers(version: str) -> tuple[int, ...]:
-    """Return the two or three numbers with which a version begins, or none if it is no version."""
-    match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", version)
-    if match is None:
-        return ()
-    return tuple(int(number) for number in match.groups() if number)
-
-
-def versions_agree(first: tuple[int, ...], second: tuple[int, ...]) -> bool:
-    """Return whether the numbers that both versions have are equal, as for 1.34 and 1.34.2."""
-    return first[: len(second)] == second[: len(first)]

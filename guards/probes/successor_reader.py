@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.gate.machines.versions import members_at_next_join, parse_version_numbers
+from guards.core.gate.machines.versions import members_at_next_join
 from guards.core.model import Machine, Pool
 from guards.judge.kubeadm import needs_kubelet_binding, release_from_images
 from guards.judge.successor import NO_LOCATION, SERVER_KEYS, Capabilities, ConfigObject, Member, Successor
@@ -39,6 +39,7 @@ from guards.probes.context import ProbeContext
 from guards.shared.located import YamlNode, to_node
 from guards.shared.preconditions import Probe, parse_probes
 from guards.shared.values import Reference
+from guards.shared.versions import scan_version
 
 _DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 _KUBEADM_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=control-plane-kubeadm"
@@ -163,7 +164,7 @@ def _read_network(context: ProbeContext) -> YamlNode:
 def _find_oldest_version(context: ProbeContext, pool: Pool) -> str:
     """Return the lowest Kubernetes version among the pool's machines. Empty if none has a version."""
     versions = [machine.version for machine in context.snapshot.machines_in_pool(pool) if machine.version]
-    return min(versions, key=parse_version_numbers, default="")
+    return min(versions, key=scan_version, default="")
 
 
 def _read_kubeadm_provider(context: ProbeContext, pool: Pool, bootstrap_kind: str, oldest_version: str) -> str:

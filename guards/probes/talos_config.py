@@ -11,7 +11,6 @@ from functools import cache
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.judge.successor import Capabilities, Successor
-from guards.judge.talos.releases import format_minor_version
 from guards.judge.talos.rendering import declared_talos_version, is_generated, resolve_talos_version, talosctl_version
 from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
@@ -54,8 +53,8 @@ def _require_recent_talosctl(pool: Pool, successor: Successor) -> Iterator[Preco
         return
     target, available = resolve_talos_version(successor, config), talosctl_version(successor)
     if target and available and available < target:
-        needed = format_minor_version(target)
-        text = f"talosctl {format_minor_version(available)} is too old to validate a configuration for Talos {needed}"
+        needed = target.tag
+        text = f"talosctl {available.tag} is too old to validate a configuration for Talos {needed}"
         fix = safe_remedy(
             f"in rollout.yaml set `preconditions: {{talosctl: {{tag: {needed}.0}}}}`, then capi-rollout export, "
             f"and sync; for `plan`, install talosctl {needed}"

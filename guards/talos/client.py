@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget, is_ip
 from guards.parameters import RebootMode
 from guards.shared.values import TalosInstallation
+from guards.shared.versions import Version, parse_minor_version
 from guards.talos.connection import Connection, TalosTimeouts, with_timeout
 from guards.talos.no_answer import classify_failure, is_explicit_rejection
 from guards.talos.ports import BadCredential, NoCredential, NotConnected, OutcomeUnknown, RequestRejected
@@ -32,7 +33,6 @@ from guards.talos.questions import REBOOT, query_hostname_and_boot_time, query_i
 from guards.talos.rounds import query_all_machines
 from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import TalosLogin, load_talosconfig
-from guards.talos.versions import parse_minor_version
 
 T = TypeVar("T")
 IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
@@ -44,7 +44,7 @@ _REBOOT_MODES = {
     RebootMode.POWERCYCLE: RebootRequest.POWERCYCLE,
     RebootMode.FORCE: RebootRequest.FORCE,
 }
-_FIRST_VERSION_WITH_FORCE = (1, 12)  # older versions treat FORCE as a default reboot, which uses kexec
+_FIRST_VERSION_WITH_FORCE = Version(1, 12)  # older versions treat FORCE as a default reboot, which uses kexec
 _IDENTIFY_TIMEOUT_SECONDS = 4.0  # for all hosts; short, because it is part of a poll, and a permit needs a recent poll
 
 

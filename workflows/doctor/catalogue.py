@@ -47,7 +47,6 @@ from workflows.doctor.checks import (
 from workflows.doctor.expected import required_accounts
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, warning_row
-from workflows.holding.deployments import format_version
 from workflows.manifests import settings
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 from workflows.site import SiteError
@@ -160,7 +159,7 @@ CHECKS = (
     DoctorCheck(
         name="argo-workflows",
         requirement=(
-            f"Argo Workflows {', '.join(map(format_version, programs.ARGO_RELEASES))} or a later patch, serving "
+            f"Argo Workflows {', '.join(map(str, programs.ARGO_RELEASES))} or a later patch, serving "
             "argo.namespace and argo.instanceID; a newer minor release is a warning"
         ),
         inspect_command=_LIST_DEPLOYMENTS,

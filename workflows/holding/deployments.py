@@ -13,10 +13,10 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_list, get_str, get_str_list
 from guards.kube.ports import Object
+from guards.shared.versions import Version, scan_version
 
 SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
-Version = tuple[int, int, int]
 IN_PLACE_FEATURE = "InPlaceUpdates"
 IN_PLACE_DRAIN_WARNING = (
     "An in-place update drains nothing, so PodDisruptionBudgets do not apply, and a database's primary stops without "
@@ -140,16 +140,9 @@ def read_image_version(deployment: Object, image: str) -> Version | None:
 
 
 def parse_image_version(reference: str) -> Version | None:
-    """Return (1, 2, 3) for an image such as `example.org/manager:v1.2.3`, or None if its tag is no version."""
-    tag = re.search(r":v?(\d+)\.(\d+)\.(\d+)", reference)
-    if tag is None:
-        return None
-    major, minor, patch = map(int, tag.groups())
-    return major, minor, patch
-
-
-def format_version(version: tuple[int, ...]) -> str:
-    return ".".join(map(str, version))
+    """Return 1.2.3 for an image such as `example.org/manager:v1.2.3`, or None if its tag is no version."""
+    tag = re.search(r":v?\d+\.\d+\.\d+", reference)
+    return scan_version(tag[0]) if tag else None
 
 
 def has_feature_gate(deployment: Object, feature: str) -> bool:

@@ -25,7 +25,6 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.holding.deployments import format_version
 from workflows.holding.evidence import APPLY_HINT, EXPORT_AGAIN_HINT, UPGRADE_HINT, GatedPool, GateEvidence, GateGap
 
 
@@ -156,9 +155,9 @@ def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEv
         if version is None:
             continue
         if version < oldest:
-            return _outdated_provider_gap(pool, installed=format_version(version), required=format_version(oldest))
+            return _outdated_provider_gap(pool, installed=str(version), required=str(oldest))
         if version >= first_unknown:
-            return GateGap(pool, f"provider {format_version(version)} is not known to set etcd-leaving first", fix)
+            return GateGap(pool, f"provider {version} is not known to set etcd-leaving first", fix)
     return None
 
 

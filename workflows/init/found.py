@@ -26,6 +26,7 @@ from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.storage import StorageEntry
 from guards.shared.values import Reference
+from guards.shared.versions import Version
 from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.doctor.rows import Severity
@@ -35,7 +36,7 @@ from workflows.holding.gaps import find_gap
 from workflows.init import management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
 from workflows.init.pending import describe_pending_rollout
-from workflows.manifests.talosctl_image import TESTED_RELEASE, Release
+from workflows.manifests.talosctl_image import TESTED_RELEASE
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.installation import EventBus
@@ -63,7 +64,7 @@ class Cluster:
     may_have_pending_rollout: bool = False
     provider: str = ""  # empty if it is unknown
     service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
-    talos_release: Release = TESTED_RELEASE  # its newest, which decides the tag of talosctl
+    talos_release: Version = TESTED_RELEASE  # its newest, which decides the tag of talosctl
     storage_entries: tuple[StorageEntry, ...] = ()  # detected in the workload cluster
 
     def __str__(self) -> str:

@@ -6,12 +6,13 @@ from collections.abc import Iterable
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
-from workflows.manifests.talosctl_image import Release, newest_release
+from guards.shared.versions import Version
+from workflows.manifests.talosctl_image import newest_release
 
 _OS_IMAGE = re.compile(r"Talos \((.*)\)")
 
 
-def find_newest_release(adapter: Adapter, control_plane: Object, machines: Iterable[Object]) -> Release:
+def find_newest_release(adapter: Adapter, control_plane: Object, machines: Iterable[Object]) -> Version:
     """Return the newest Talos version among a cluster's Nodes and its control plane's `talosVersion`."""
     matches = [_OS_IMAGE.fullmatch(get_str(machine, "status", "nodeInfo", "osImage")) for machine in machines]
     contract = get_str(control_plane, *adapter.config_path, "talosVersion")

@@ -11,7 +11,7 @@ from guards.kube.access import INFRA_GROUP
 from guards.shared.durations import format_duration
 from workflows.connect.volumes import format_storage_entry
 from workflows.init.found import Cluster, Runs
-from workflows.manifests.talosctl_image import TESTED_RELEASE, format_image_tag
+from workflows.manifests.talosctl_image import TESTED_RELEASE
 from workflows.site import EventBus, Image
 from workflows.site.sections.installation import Argo
 
@@ -50,8 +50,8 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     if sync_period:
         lines.append(f"syncPeriod: {format_duration(sync_period)}  # that of Cluster API's controllers")
     releases = [cluster.talos_release for cluster in clusters]
-    if max(releases)[:2] > TESTED_RELEASE[:2]:  # the default talosctl does not know that minor release
-        tag = format_image_tag(releases)
+    if max(releases).minor > TESTED_RELEASE.minor:  # the default talosctl does not know that minor release
+        tag = max(releases).tag
         lines += ["preconditions:", f"  talosctl: {{tag: {tag}}}  # the newest Talos of the clusters"]
 
     lines.append("clusters:")

@@ -27,7 +27,6 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
 from workflows.exporter.upgrade_notes import describe_upgrade
-from workflows.holding.deployments import format_version
 from workflows.init import argo, management
 from workflows.install import access, config, gates, manifests, sync_period
 from workflows.install.steps import InstallStep
@@ -38,7 +37,7 @@ from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.problem import CommandError
 
 _ARGO_MANIFEST_URL = (
-    f"https://github.com/argoproj/argo-workflows/releases/download/v{format_version(ARGO_RELEASES[-1])}/install.yaml"
+    f"https://github.com/argoproj/argo-workflows/releases/download/{ARGO_RELEASES[-1].tag}/install.yaml"
 )
 _NO_ARGO_MESSAGE = f"""\
 Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:

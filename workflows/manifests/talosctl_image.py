@@ -4,14 +4,14 @@ import re
 from collections.abc import Iterable
 
 from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
+from guards.shared.versions import Version, scan_version
 from workflows.site import Cluster, Image, Site
 from workflows.site.sections.clusters import iter_pool_entries
 from workflows.site.sections.pools import find_installer_image
 
-Release = tuple[int, int, int]
-TESTED_RELEASE: Release = (1, 12, 6)
+TESTED_RELEASE = Version(1, 12, 6)
 _INSTALLER = re.compile(r".*installer[^:@]*:(v[\d.]+)(?:@.*)?")
-_RELEASE = re.compile(r"v?(\d{1,4})\.(\d{1,4})(?:\.(\d{1,4}))?")
+_RELEASE = re.compile(r"v?\d{1,4}(\.\d{1,4}){1,2}")
 
 
 def talosctl_image(site: Site) -> Image | None:
@@ -20,11 +20,11 @@ def talosctl_image(site: Site) -> Image | None:
     clusters = [cluster for cluster in site.enforced if site.preconditions_of(cluster).talosctl]
     if not (configured and clusters):
         return None
-    tag = configured.tag or format_image_tag(map(_release_of_pools, clusters))
+    tag = configured.tag or max(map(_release_of_pools, clusters)).tag
     return Image(name=configured.name, tag=tag, digest=configured.digest)
 
 
-def _release_of_pools(cluster: Cluster) -> Release:
+def _release_of_pools(cluster: Cluster) -> Version:
     pools = [entry.pool for entry in iter_pool_entries(cluster)]
     installers = [_INSTALLER.fullmatch(find_installer_image(pool.strategic_patches)) for pool in pools]
     return newest_release(
@@ -32,7 +32,7 @@ def _release_of_pools(cluster: Cluster) -> Release:
     )
 
 
-def newest_release(installed: Iterable[str], contracts: Iterable[str]) -> Release:
+def newest_release(installed: Iterable[str], contracts: Iterable[str]) -> Version:
     """Return the newest Talos among the versions that a cluster installs and its values of `talosVersion`.
 
     If no installed version is known, assume the one that this project is tested with. `talosVersion` alone is
@@ -42,13 +42,8 @@ def newest_release(installed: Iterable[str], contracts: Iterable[str]) -> Releas
     return max(releases + _parse_releases(contracts))
 
 
-def _parse_releases(versions: Iterable[str]) -> list[Release]:
+def _parse_releases(versions: Iterable[str]) -> list[Version]:
     """Return those versions that are of a known minor release of Talos. Another may have no talosctl image."""
-    matches = filter(None, map(_RELEASE.fullmatch, versions))
-    releases = [(int(match[1]), int(match[2]), int(match[3] or 0)) for match in matches]
-    return [release for release in releases if release[:2] in KUBERNETES_RANGE_BY_TALOS]
-
-
-def format_image_tag(releases: Iterable[Release]) -> str:
-    """Return the talosctl image tag, such as v1.12.6, for the newest of these Talos versions."""
-    return "v{}.{}.{}".format(*max(releases))
+    found = [scan_version(version) for version in versions if _RELEASE.fullmatch(version)]
+    releases = [version if version.has_patch else Version(*version, 0) for version in found]
+    return [release for release in releases if release.minor in KUBERNETES_RANGE_BY_TALOS]

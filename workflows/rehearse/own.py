@@ -18,6 +18,7 @@ from guards.kube.capi.control_planes.registry import ANY_PROVIDER
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.messages.text import did_you_mean
+from guards.shared.versions import Version, scan_version
 from guards.simulator.rehearsals.catalogue import FAULTS
 from guards.simulator.rehearsals.fault import Fault, FaultContext, first_successor_name
 from guards.simulator.rehearsals.scenarios import SCENARIOS
@@ -152,8 +153,8 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
 
 
 def _next_patch(version: str) -> str:
-    major_and_minor, _, patch = version.rpartition(".")
-    return f"{major_and_minor}.{int(patch) + 1}"
+    major, minor, patch = scan_version(version)
+    return Version(major, minor, patch + 1).tag
 
 
 # The user's choice of faults and pools

@@ -16,7 +16,7 @@ from dataclasses import replace
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.patches import find_patch_faults
-from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
+from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import DATA_FIELD, PATCH_LISTS, RenderedConfig, declared_talos_version, is_generated
 from guards.judge.talos.reporting import make_finding, patch_finding, value_finding
 from guards.shared.located import YamlNode
@@ -72,7 +72,7 @@ def _is_final(successor: Successor, config: ConfigObject, node: YamlNode) -> boo
 
 def malformed_patch(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
     """Report each patch that is not YAML, has an unknown key in its first two levels, or deletes everything."""
-    version = format_minor_version(declared_talos_version(successor) or TESTED_TALOS)
+    version = (declared_talos_version(successor) or TESTED_TALOS).tag
     for patch in rendering.patches:
         if patch.name == DATA_FIELD and patch.config_object.placeholder_pattern.match(patch.text):
             continue  # the whole configuration is encrypted, or filled in later

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
+from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import HOSTNAME_PATCH, RenderedConfig, declared_talos_version
 from guards.judge.talos.reporting import patch_finding, value_finding
 from guards.shared.located import YamlNode
@@ -138,7 +138,7 @@ def _describe_document(successor: Successor, rendering: RenderedConfig, kind: st
             return f"a {kind_name} from a patch"
         return f"the {kind_name} from {patch.name} of {patch.config_object}"
 
-    version = format_minor_version(rendering.target_talos_version)
+    version = rendering.target_talos_version.tag
     if declared_talos_version(successor):
         return f"the {kind_name} that talosVersion {version} generates"
     if successor.provider_talos_version:

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents
-from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
+from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import (
     RenderedConfig,
     render_config,
@@ -20,10 +20,10 @@ from guards.judge.talos.rendering import (
 )
 from guards.judge.talos.reporting import SIDERO_TEMPLATE, as_warning_unless_metal, make_finding, value_finding
 from guards.shared.located import YamlNode
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
 _RETIRED_INSTALLER = re.compile(r"ghcr\.io/siderolabs/installer:(v\d.*)")
-_INSTALLER_RETIRED_SINCE = (1, 14)
+_INSTALLER_RETIRED_SINCE = Version(1, 14)
 
 _NO_DISK = "no patch sets machine.install.disk or diskSelector"
 
@@ -79,7 +79,7 @@ def no_install_disk(successor: Successor) -> Iterator[RuleFinding]:
     findings = list(_find_missing_disks(successor, config, pool_rendering))
     talos_version = pool_rendering.target_talos_version or TESTED_TALOS
     if findings and talos_version > TESTED_TALOS:
-        text = f"the install disk, because {_NO_DISK} and Talos {format_minor_version(talos_version)} may need neither"
+        text = f"the install disk, because {_NO_DISK} and Talos {talos_version.tag} may need neither"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
     else:
         yield from findings

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
 from guards.shared.located import YamlNode
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import parse_minor_version
 
 JSON6902_VERBS = ("add", "replace", "remove", "move", "copy", "test")
 SECTIONS = ("version", "debug", "persist", "machine", "cluster")

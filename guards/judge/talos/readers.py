@@ -11,11 +11,11 @@ from typing import NamedTuple
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.installer import find_installer_node
-from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS, format_minor_version
+from guards.judge.talos.releases import NEW_KEYS, NEW_KINDS
 from guards.judge.talos.rendering import Patch, RenderedConfig, is_generated
 from guards.judge.talos.reporting import as_warning_unless_metal, patch_finding, value_finding
 from guards.shared.located import YamlNode
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 
 _OFFICIAL_INSTALLER = re.compile(r".*(?:siderolabs/installer|installer[\w-]*/[0-9a-f]{64}):(v1\.\d+)\.\d.*")
 """Talos' generic installer, or one that the Image Factory names after a SHA-256. The group is the minor version."""
@@ -26,7 +26,7 @@ class VersionedFeature(NamedTuple):
     """A document kind or a key in a patch that only newer versions of Talos know."""
 
     name: str
-    min_talos_version: MinorVersion
+    min_talos_version: Version
     patch: Patch
     node: YamlNode
 
@@ -50,7 +50,7 @@ def too_new_for_the_provider(successor: Successor, rendering: RenderedConfig) ->
         yield from _report_unknown_features(features, successor.provider_talos_version)
     elif features:
         newest = max(features, key=lambda feature: feature.min_talos_version)
-        required_version = format_minor_version(newest.min_talos_version)
+        required_version = newest.min_talos_version.tag
         text = f"{_PROVIDER_VERSION_TEXT}; for {newest.name} it must be built on {required_version}"
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, newest.node, text)
     elif uses_default_version:  # the version to generate for is unknown, or only assumed
@@ -60,12 +60,12 @@ def too_new_for_the_provider(successor: Successor, rendering: RenderedConfig) ->
         )
 
 
-def _report_unknown_features(features: list[VersionedFeature], provider: MinorVersion) -> Iterator[RuleFinding]:
+def _report_unknown_features(features: list[VersionedFeature], provider: Version) -> Iterator[RuleFinding]:
     for feature in features:
         if feature.min_talos_version > provider:
             text = (
-                f"{feature.name} needs Talos {format_minor_version(feature.min_talos_version)}, "
-                f"but the bootstrap provider is built on {format_minor_version(provider)}, "
+                f"{feature.name} needs Talos {feature.min_talos_version.tag}, "
+                f"but the bootstrap provider is built on {provider.tag}, "
                 "so a new machine gets no configuration; upgrade the provider first, or remove it"
             )
             yield patch_finding(feature.patch, feature.node, text)
@@ -85,7 +85,7 @@ def too_new_for_the_installer(successor: Successor, rendering: RenderedConfig) -
             continue
         since = NEW_KINDS.get(kind)
         if since and since > version:
-            required_version = format_minor_version(since)
+            required_version = since.tag
             text = f"{kind} needs Talos {required_version}, but the installer is of {tag}; upgrade it, or remove that"
             yield as_warning_unless_metal(successor, value_finding(successor, rendering, document, text))
 

@@ -3,28 +3,28 @@
 import re
 from collections.abc import Iterable
 
-from guards.talos.versions import MinorVersion
+from guards.shared.versions import Version
 
-TESTED_TALOS: MinorVersion = (1, 13)
+TESTED_TALOS = Version(1, 13)
 """The Talos version that the tested bootstrap provider is built on."""
-HOSTNAME_CONFIG_SINCE: MinorVersion = (1, 12)
+HOSTNAME_CONFIG_SINCE = Version(1, 12)
 """The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
 
-KUBERNETES_RANGE_BY_TALOS: dict[MinorVersion, tuple[MinorVersion, MinorVersion]] = {
-    (1, 2): ((1, 23), (1, 25)),
-    (1, 3): ((1, 24), (1, 26)),
-    (1, 4): ((1, 25), (1, 27)),
-    (1, 5): ((1, 26), (1, 28)),
-    (1, 6): ((1, 24), (1, 29)),
-    (1, 7): ((1, 25), (1, 30)),
-    (1, 8): ((1, 26), (1, 31)),
-    (1, 9): ((1, 27), (1, 32)),
-    (1, 10): ((1, 28), (1, 33)),
-    (1, 11): ((1, 29), (1, 34)),
-    (1, 12): ((1, 30), (1, 35)),
-    (1, 13): ((1, 31), (1, 36)),
-    (1, 14): ((1, 32), (1, 37)),
-    (1, 15): ((1, 33), (1, 38)),
+KUBERNETES_RANGE_BY_TALOS: dict[Version, tuple[Version, Version]] = {
+    Version(1, 2): (Version(1, 23), Version(1, 25)),
+    Version(1, 3): (Version(1, 24), Version(1, 26)),
+    Version(1, 4): (Version(1, 25), Version(1, 27)),
+    Version(1, 5): (Version(1, 26), Version(1, 28)),
+    Version(1, 6): (Version(1, 24), Version(1, 29)),
+    Version(1, 7): (Version(1, 25), Version(1, 30)),
+    Version(1, 8): (Version(1, 26), Version(1, 31)),
+    Version(1, 9): (Version(1, 27), Version(1, 32)),
+    Version(1, 10): (Version(1, 28), Version(1, 33)),
+    Version(1, 11): (Version(1, 29), Version(1, 34)),
+    Version(1, 12): (Version(1, 30), Version(1, 35)),
+    Version(1, 13): (Version(1, 31), Version(1, 36)),
+    Version(1, 14): (Version(1, 32), Version(1, 37)),
+    Version(1, 15): (Version(1, 33), Version(1, 38)),
 }
 """The oldest and newest supported Kubernetes version for each Talos minor version.
 
@@ -49,14 +49,14 @@ Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that
 """
 
 _KINDS_BY_VERSION = {
-    (1, 10): "Ethernet PCIDriverRebind UserVolume",
-    (1, 11): "ExistingVolume RawVolume SwapVolume Zswap",
-    (1, 12): (
+    Version(1, 10): "Ethernet PCIDriverRebind UserVolume",
+    Version(1, 11): "ExistingVolume RawVolume SwapVolume Zswap",
+    Version(1, 12): (
         "Bond Bridge DHCPv4 DHCPv6 DummyLink HCloudVIP Hostname Layer2VIP Link LinkAlias OOM RegistryAuth "
         "RegistryMirror RegistryTLS Resolver StaticHost TimeSync VLAN Wireguard"
     ),
-    (1, 13): "BlackholeRoute Environment ExternalVolume ImageVerification KubeSpan RoutingRule TCPProbe VRF",
-    (1, 14): (
+    Version(1, 13): "BlackholeRoute Environment ExternalVolume ImageVerification KubeSpan RoutingRule TCPProbe VRF",
+    Version(1, 14): (
         "BGPInstance CRIBaseRuntimeSpec CRICustomization Container DiscoveryIdentity DiscoveryService EtcFile "
         "FilesystemScrub FilesystemTrim HTTPProbe ImageCache KernelModule KubeAPIServer KubeAPIServerCA "
         "KubeAdmissionControl KubeAggregatorCA KubeAuditPolicy KubeAuthentication KubeAuthorizer KubeCluster "
@@ -72,27 +72,27 @@ NEW_KINDS = {f"{name}Config": since for since, names in _KINDS_BY_VERSION.items(
 
 Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.14.0-rc.1.
 """
-NEW_KEYS: dict[tuple[str, ...], MinorVersion] = {
-    ("machine", "install", "grubUseUKICmdline"): (1, 12),
-    ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): (1, 13),
-    ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): (1, 13),
+NEW_KEYS: dict[tuple[str, ...], Version] = {
+    ("machine", "install", "grubUseUKICmdline"): Version(1, 12),
+    ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): Version(1, 13),
+    ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): Version(1, 13),
 }
 """The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
-TALOS_BY_PROVIDER_RELEASE: dict[str, MinorVersion] = {
-    "0.6.5": (1, 7),
-    "0.6.6": (1, 8),
-    "0.6.7": (1, 9),
-    "0.6.8": (1, 10),
-    "0.6.9": (1, 10),
-    "0.6.10": (1, 11),
-    "0.6.11": (1, 12),
-    "0.6.12": (1, 13),
-    "0.6.13": (1, 14),
-    "0.7.0-alpha.0": (1, 12),
-    "0.7.0-alpha.1": (1, 12),
-    "0.7.0-alpha.2": (1, 13),
+TALOS_BY_PROVIDER_RELEASE: dict[str, Version] = {
+    "0.6.5": Version(1, 7),
+    "0.6.6": Version(1, 8),
+    "0.6.7": Version(1, 9),
+    "0.6.8": Version(1, 10),
+    "0.6.9": Version(1, 10),
+    "0.6.10": Version(1, 11),
+    "0.6.11": Version(1, 12),
+    "0.6.12": Version(1, 13),
+    "0.6.13": Version(1, 14),
+    "0.7.0-alpha.0": Version(1, 12),
+    "0.7.0-alpha.1": Version(1, 12),
+    "0.7.0-alpha.2": Version(1, 13),
 }
 """The Talos version in the go.mod of each release of the bootstrap provider. For 0.6.13, see its pull request 267."""
 _PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v?([^@]+)(?:@.*)?")
@@ -108,12 +108,7 @@ def find_provider_releases(images: Iterable[str]) -> frozenset[str]:
     return frozenset(releases)
 
 
-def find_provider_talos(releases: Iterable[str]) -> MinorVersion | None:
+def find_provider_talos(releases: Iterable[str]) -> Version | None:
     """Return the Talos version that these releases are built on; None if one is unknown, or they disagree."""
     versions = {TALOS_BY_PROVIDER_RELEASE.get(release) for release in releases}
     return versions.pop() if len(versions) == 1 else None
-
-
-def format_minor_version(version: MinorVersion) -> str:
-    major, minor = version
-    return f"v{major}.{minor}"

@@ -20,10 +20,10 @@ from guards.judge.successor import NO_LOCATION, ConfigObject, InvalidPatchYaml, 
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED, Documents, UnpredictablePatch, apply_talos_patch
 from guards.judge.talos.releases import HOSTNAME_CONFIG_SINCE, TESTED_TALOS
 from guards.shared.located import YamlNode, to_node
+from guards.shared.versions import Version, parse_minor_version
 from guards.talos.talosctl import TalosctlUnavailable
-from guards.talos.versions import MinorVersion, parse_minor_version
 
-_STABLE_HOSTNAME_SINCE = (1, 2)
+_STABLE_HOSTNAME_SINCE = Version(1, 2)
 
 # The names of the settings that are treated as patches.
 DATA_FIELD = "data"
@@ -70,7 +70,7 @@ class PatchStep:
 class RenderedConfig:
     """The known part of a machine's Talos configuration, with the history of its patches."""
 
-    target_talos_version: MinorVersion | None  # what it is generated for; None if it is not, or that is unknown
+    target_talos_version: Version | None  # what it is generated for; None if it is not, or that is unknown
     documents: Documents  # what the patches set, and the few generated values that rules depend on
     patch_steps: tuple[PatchStep, ...] = ()
     is_exact: bool = True  # False if a patch could not be followed, so that `documents` may be wrong
@@ -165,14 +165,14 @@ def is_generated(config: ConfigObject) -> bool:
     return config.spec.text("generateType") != "none"
 
 
-def declared_talos_version(successor: Successor) -> MinorVersion | None:
+def declared_talos_version(successor: Successor) -> Version | None:
     """Return the version in the pool's `talosVersion`, or None if it is unset or malformed."""
     if successor.talos_config is None:
         return None
     return parse_minor_version(successor.talos_config.spec.text("talosVersion"))
 
 
-def resolve_talos_version(successor: Successor, config: ConfigObject) -> MinorVersion | None:
+def resolve_talos_version(successor: Successor, config: ConfigObject) -> Version | None:
     """Return the Talos version that the provider generates the configuration for, or None if it is unknown.
 
     This is `talosVersion`, limited to the Talos that the provider is built on, which is also the default. If the
@@ -194,7 +194,7 @@ def resolve_talos_version(successor: Successor, config: ConfigObject) -> MinorVe
     return talosctl_version(successor)
 
 
-def talosctl_version(successor: Successor) -> MinorVersion | None:
+def talosctl_version(successor: Successor) -> Version | None:
     """Return the version of the command's talosctl, or None if it has none that works."""
     get_talosctl = successor.capabilities.get_talosctl
     if get_talosctl is None:
@@ -205,7 +205,7 @@ def talosctl_version(successor: Successor) -> MinorVersion | None:
         return None
 
 
-def _generated_documents(talos_version: MinorVersion | None) -> Documents:
+def _generated_documents(talos_version: Version | None) -> Documents:
     """Return the few generated values that patches can conflict with, for this Talos version."""
     if talos_version is None:
         return {}
@@ -222,9 +222,7 @@ def _generated_documents(talos_version: MinorVersion | None) -> Documents:
     }
 
 
-def _provider_patches(
-    successor: Successor, config: ConfigObject, talos_version: MinorVersion | None
-) -> Iterator[Patch]:
+def _provider_patches(successor: Successor, config: ConfigObject, talos_version: Version | None) -> Iterator[Patch]:
     """Yield the pool's patches and what the provider sets itself, in the order in which it applies them."""
     if is_generated(config):
         if subnets := _subnets(successor):

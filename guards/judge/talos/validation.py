@@ -19,7 +19,7 @@ from guards.judge.successor import ConfigObject, Successor
 from guards.judge.talos.checks import MACHINE_TYPES
 from guards.judge.talos.placeholders import blank_placeholders, find_certain_rejection
 from guards.judge.talos.readers import find_new_features
-from guards.judge.talos.releases import TESTED_TALOS, format_minor_version
+from guards.judge.talos.releases import TESTED_TALOS
 from guards.judge.talos.rendering import (
     DATA_FIELD,
     NETWORK_PATCH,
@@ -30,9 +30,9 @@ from guards.judge.talos.rendering import (
     render_per_server,
 )
 from guards.judge.talos.reporting import is_metal_mode, make_finding
+from guards.shared.versions import Version, parse_minor_version
 from guards.talos.causes import FAILED_TEST, GENERIC_CAUSE, WRONG_TYPE, describe_rejection
 from guards.talos.talosctl import TALOSCTL_ENV_VAR, BaseConfig, Talosctl, TalosctlUnavailable
-from guards.talos.versions import MinorVersion, parse_minor_version
 
 MAX_SERVER_PATCH_SETS = 20
 """For how many different sets of Server patches talosctl runs. Each takes two processes, and a run is waiting."""
@@ -42,7 +42,7 @@ _BASE_INDEX = -1
 
 _INSTALLER_TAG = re.compile(r"installer[\w/.-]{0,200}:(v\d+\.\d+)")
 _SUBNET_PATH = re.compile(r"/cluster/network/(pod|service)Subnets/")
-_UNKNOWN_VERSION: MinorVersion = (0, 0)  # compares as older than every real version
+_UNKNOWN_VERSION = Version(0, 0)  # compares as older than every real version
 _TALOSCTL_SETTING = f"preconditions.talosctl.tag in runs, otherwise {TALOSCTL_ENV_VAR}"
 
 
@@ -142,7 +142,7 @@ def _build_base(successor: Successor, config: ConfigObject, rendering: RenderedC
     version = successor.version.text()
     return BaseConfig(
         machine_type=MACHINE_TYPES.get(config.spec.text("generateType"), "worker"),
-        talos_version=format_minor_version(rendering.target_talos_version or TESTED_TALOS),
+        talos_version=(rendering.target_talos_version or TESTED_TALOS).tag,
         kubernetes_version=version if _FULL_VERSION.fullmatch(version) else "",
         config_text="" if is_generated(config) else config.spec.text(DATA_FIELD),
         is_bare_metal=is_metal_mode(successor),
@@ -202,10 +202,10 @@ def _rejection_finding(
     return make_finding(RuleLevel.ERROR, patch.config_object, patch.node, text)
 
 
-def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosctl_version: MinorVersion) -> str:
+def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosctl_version: Version) -> str:
     """Return a sentence to append to a vague rejection, with the commands that show talosctl's whole message."""
     machine_type = "controlplane" if successor.is_control_plane else "worker"
-    talos_version = format_minor_version(rendering.target_talos_version or talosctl_version)
+    talos_version = (rendering.target_talos_version or talosctl_version).tag
     return (
         f". Its whole message can quote secrets; to see it, save the patch as patch.yaml and run `talosctl gen "
         f"config test https://test:6443 --talos-version {talos_version} -t {machine_type} -o test.yaml "
@@ -213,7 +213,7 @@ def _advice_to_reproduce(successor: Successor, rendering: RenderedConfig, talosc
     )
 
 
-def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch: Patch) -> MinorVersion:
+def _newest_talos_version(successor: Successor, rendering: RenderedConfig, patch: Patch) -> Version:
     """Return the newest Talos version whose keys the patch may use, or `_UNKNOWN_VERSION`."""
     # talosVersion often stays at the version that the cluster was created with, while the installer is upgraded.
     versions = []
@@ -248,7 +248,7 @@ def _note_older_provider(
         if patch.config_object is config and any(document.text("kind") for document in patch.documents):
             text = (
                 "keys of Talos documents that are newer than the bootstrap provider; "
-                f"use talosctl {format_minor_version(provider_version)} ({_TALOSCTL_SETTING})"
+                f"use talosctl {provider_version.tag} ({_TALOSCTL_SETTING})"
             )
             yield RuleFinding(RuleLevel.NOT_CHECKED, config, config.spec, text)
             return

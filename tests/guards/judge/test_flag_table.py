@@ -15,7 +15,7 @@ import yaml
 
 from ci.cluster.settings import pins
 from guards.judge import flag_table
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 from tests.support.export.fixtures import TOOLS
 
 pytestmark = pytest.mark.thorough
@@ -38,15 +38,15 @@ class Release:
     tag: str
 
     @property
-    def version(self) -> MinorVersion:
+    def version(self) -> Version:
         found = parse_minor_version(self.tag)
         assert found
         return found
 
-    def reached(self, since: dict[str, MinorVersion]) -> set[str]:
+    def reached(self, since: dict[str, Version]) -> set[str]:
         return {name for name, version in since.items() if version <= self.version}
 
-    def offers(self, removed: dict[str, MinorVersion]) -> set[str]:
+    def offers(self, removed: dict[str, Version]) -> set[str]:
         """Return the names that this version has got already, and has not lost yet."""
         return {name for name, version in removed.items() if ADDED.get(name, (1, 0)) <= self.version < version}
 
@@ -167,7 +167,7 @@ def test_each_component_refuses_a_gate_that_was_just_removed_or_locked(release: 
     assert "is locked to" not in release.with_gates(component, [f"{name}={value}"])
 
 
-def locked_at(version: MinorVersion) -> dict[str, bool]:
+def locked_at(version: Version) -> dict[str, bool]:
     return {name: value for name, (since, value) in flag_table.LOCKED_GATES.items() if since <= version}
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from guards.judge.successor import Capabilities
+from guards.shared.versions import Version
 from tests.guards.judge.pools import found, installer, levels, part, successor, talos
 
 FACTORY = "factory.talos.dev/metal-installer/" + "a" * 64
@@ -184,7 +185,7 @@ def test_a_machine_that_may_be_healthy_gets_only_a_warning(rule: str, machine: A
 
 
 @pytest.mark.parametrize(
-    ("contract", "provider", "level"), [("v1.12", (1, 11), ""), ("", (1, 13), "error"), ("", None, "")]
+    ("contract", "provider", "level"), [("v1.12", Version(1, 11), ""), ("", Version(1, 13), "error"), ("", None, "")]
 )
 def test_the_provider_limits_and_defaults_what_the_installer_must_read(
     contract: str, provider: Any, level: str

@@ -14,6 +14,7 @@ from guards.judge.talos.releases import find_provider_releases, find_provider_ta
 from guards.judge.talos.rendering import render_config
 from guards.judge.talos.rules import RULES
 from guards.shared.located import to_node
+from guards.shared.versions import Version
 from guards.talos.talosctl import talosctl_session
 from tests.support.talos.samples import (
     ARGUMENTS,
@@ -132,14 +133,14 @@ def test_file_that_talos_cannot_write_is_reported_on_any_platform(verb: str, pat
     ("spec", "provider", "expected"),
     [
         (NAMED, None, ["conflicting_documents"]),
-        (NAMED, (1, 12), ["conflicting_documents"]),
-        (NAMED, (1, 11), []),
-        (strategic(**NAMED), (1, 11), []),
-        (JSON_DISK | {"talosVersion": "v1.12"}, (1, 11), []),
-        (JSON_DISK | {"talosVersion": "v1.12"}, (1, 12), ["json6902_on_several_documents"]),
-        (strategic(LINK, talos="v1.11"), (1, 11), ["too_new_for_the_provider"]),
-        (strategic(LINK, talos="v1.11"), (1, 12), []),
-        (strategic("machine: {install: {grubUseUKICmdline: false}}"), (1, 11), ["too_new_for_the_provider"]),
+        (NAMED, Version(1, 12), ["conflicting_documents"]),
+        (NAMED, Version(1, 11), []),
+        (strategic(**NAMED), Version(1, 11), []),
+        (JSON_DISK | {"talosVersion": "v1.12"}, Version(1, 11), []),
+        (JSON_DISK | {"talosVersion": "v1.12"}, Version(1, 12), ["json6902_on_several_documents"]),
+        (strategic(LINK, talos="v1.11"), Version(1, 11), ["too_new_for_the_provider"]),
+        (strategic(LINK, talos="v1.11"), Version(1, 12), []),
+        (strategic("machine: {install: {grubUseUKICmdline: false}}"), Version(1, 11), ["too_new_for_the_provider"]),
     ],
 )
 def test_rendering_follows_the_talos_that_the_provider_is_built_on(spec: Spec, provider: Any, expected: list) -> None:

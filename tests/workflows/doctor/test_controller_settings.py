@@ -11,11 +11,11 @@ import pytest
 import yaml
 
 from guards.exits import Exit
+from guards.shared.versions import Version
 from tests.support.cli.fakeapi import FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Document, Installation
 from workflows.doctor.checks.programs import ARGO_RELEASES
-from workflows.holding.deployments import format_version
 from workflows.manifests import backstop
 from workflows.site import load
 
@@ -243,7 +243,7 @@ def test_doctor_warns_about_an_argo_minor_release_newer_than_the_tested_ones(
     run: Run, cluster: Installation, folder: Path, minor: int, patch: int, result: str
 ) -> None:
     newest = ARGO_RELEASES[-1]
-    version = format_version((newest[0], newest[1] + minor, newest[2] + patch))
+    version = str(Version(newest[0], newest[1] + minor, newest[2] + patch))
     configure(cluster, {}, image=f"x/workflow-controller:v{version}")
     ((found, seen),) = check(run, cluster, folder, "argo-workflows")
     assert found == result, seen
@@ -252,4 +252,4 @@ def test_doctor_warns_about_an_argo_minor_release_newer_than_the_tested_ones(
 
 def test_manual_requires_the_argo_releases_that_doctor_does() -> None:
     (row,) = re.findall(r"(?m)^\| \[Argo Workflows\].*", (ROOT / "docs/install.md").read_text())
-    assert re.findall(r"\d+\.\d+\.\d+", row) == [format_version(each) for each in ARGO_RELEASES]
+    assert re.findall(r"\d+\.\d+\.\d+", row) == [str(each) for each in ARGO_RELEASES]

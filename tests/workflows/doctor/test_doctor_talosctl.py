@@ -6,10 +6,11 @@ from typing import Any
 import pytest
 
 from guards.kube.capi.control_planes.talos import TALOS
+from guards.shared.versions import Version
 from workflows.doctor.checks import providers
 from workflows.doctor.checks.programs import check_release
 from workflows.doctor.checks.provider_gaps import report_controllers
-from workflows.holding.deployments import ProviderController, Version
+from workflows.holding.deployments import ProviderController
 from workflows.site import Site
 
 
@@ -59,7 +60,9 @@ def test_controller_that_is_newer_than_the_tested_one_is_not_checked(image: str,
     assert check_release([deployment], image, "v1").severity == mark
 
 
-@pytest.mark.parametrize(("version", "mark"), [((0, 5, 13), "good"), ((0, 5, 14), "good"), ((0, 5, 15), "unknown")])
+@pytest.mark.parametrize(
+    ("version", "mark"), [(Version(0, 5, 13), "good"), (Version(0, 5, 14), "good"), (Version(0, 5, 15), "unknown")]
+)
 def test_control_plane_provider_that_is_newer_than_the_known_ones_is_not_checked(version: Version, mark: str) -> None:
     (row,) = report_controllers(TALOS, (ProviderController("Deployment cacppt", version, ""),))
     assert row.severity == mark

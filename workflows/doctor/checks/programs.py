@@ -6,30 +6,34 @@ from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.kube.fields import describe_object, get_int
 from guards.kube.ports import Object
+from guards.shared.versions import Version
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, EVENT_SOURCE
 from workflows.doctor.rows import ResultRow, failure_row, good, upgrade_row, warning_row
 from workflows.holding.deployments import (
     IN_PLACE_DRAIN_WARNING,
     IN_PLACE_FEATURE,
-    Version,
     find_container,
-    format_version,
     has_feature_gate,
     read_image_version,
 )
 from workflows.site.storage_levels import cluster_storage_entries
 
 CAPI_IMAGE = "cluster-api-controller"
-ARGO_RELEASES: tuple[Version, ...] = ((3, 7, 18), (4, 0, 10), (4, 1, 2))
+ARGO_RELEASES: tuple[Version, ...] = (Version(3, 7, 18), Version(4, 0, 10), Version(4, 1, 2))
 """The oldest supported patch of each minor release of Argo Workflows. The last one is the newest that was tested."""
 _OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
-    CAPI_IMAGE: ((1, 11, 0),),  # in older releases, the next worker may be deleted before the new one is reported
+    # In older releases, the next worker may be deleted before the new one is reported.
+    CAPI_IMAGE: (Version(1, 11, 0),),
     "workflow-controller": ARGO_RELEASES,
-    "argo-events": ((1, 9, 6),),
+    "argo-events": (Version(1, 9, 6),),
 }
 """The oldest supported version of each controller, by image name. There may be one for each minor release."""
-_NEWEST_TESTED = {CAPI_IMAGE: (1, 14), "workflow-controller": ARGO_RELEASES[-1][:2], "argo-events": (1, 9)}
+_NEWEST_TESTED = {
+    CAPI_IMAGE: Version(1, 14),
+    "workflow-controller": ARGO_RELEASES[-1].minor,
+    "argo-events": Version(1, 9),
+}
 """The newest minor release of each controller that was tested. A later one is reported as not checked."""
 _MAX_MINORS_PER_UPGRADE = 3
 """The most minor releases that one upgrade of Cluster API may span.
@@ -62,15 +66,15 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
     if version is None:
         return warning_row(f"served at {served}; the image of {describe_object(deployment)} has no version tag")
 
-    message = f"{format_version(version)}, served at {served}"
+    message = f"{version}, served at {served}"
     if not _is_supported(version, _OLDEST_SUPPORTED[image]):
         return upgrade_row(message, _upgrade_advice(image, version))
     if not get_int(deployment, "status", "readyReplicas"):
         return failure_row(f"{message}; {describe_object(deployment)} is not ready")
-    if _minor_release(version) > _NEWEST_TESTED[image]:
+    if version.minor > _NEWEST_TESTED[image]:
         return warning_row(
-            f"not checked: {describe_object(deployment)} runs {format_version(version)}, "
-            f"but the newest tested release is {format_version(_NEWEST_TESTED[image])}; "
+            f"not checked: {describe_object(deployment)} runs {version}, "
+            f"but the newest tested release is {_NEWEST_TESTED[image]}; "
             "upgrade capi-rollout, or first roll a cluster that you can spare",
             "capi-rollout drill",
         )
@@ -81,32 +85,27 @@ def _upgrade_advice(image: str, version: Version) -> str:
     oldest = next(supported for supported in _OLDEST_SUPPORTED[image] if supported > version)
     if image != CAPI_IMAGE:
         name = "Argo Events" if image == "argo-events" else "Argo Workflows"
-        return f"Upgrade {name} from {format_version(version)} to {format_version(oldest)} or a later patch."
+        return f"Upgrade {name} from {version} to {oldest} or a later patch."
 
-    required = _minor_release(oldest)
-    major, minor = _minor_release(version)
-    furthest = (major, minor + _MAX_MINORS_PER_UPGRADE)
+    required = oldest.minor
+    furthest = version.add_minors(_MAX_MINORS_PER_UPGRADE)
     if furthest < required:
-        target = f"{format_version(required)} in steps, first to at most {format_version(furthest)}"
+        target = f"{required} in steps, first to at most {furthest}"
     elif furthest == required:
-        target = f"{format_version(furthest)}, and no further in one step"
+        target = f"{furthest}, and no further in one step"
     else:
-        target = f"at least {format_version(required)}, and in one step to at most {format_version(furthest)}"
+        target = f"at least {required}, and in one step to at most {furthest}"
 
     return (
-        f"Upgrade Cluster API from {format_version(version)} to {target}, with the clusterctl of that release: "
+        f"Upgrade Cluster API from {version} to {target}, with the clusterctl of that release: "
         "clusterctl upgrade apply --core cluster-api:VERSION"
     )
-
-
-def _minor_release(version: Version) -> tuple[int, int]:
-    return version[:2]
 
 
 def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
     """`oldest_patches` has the oldest supported patch of each minor release. Later minor releases also pass."""
     for oldest_patch in oldest_patches:
-        if _minor_release(oldest_patch) == _minor_release(version):
+        if oldest_patch.minor == version.minor:
             return version >= oldest_patch
     return version >= oldest_patches[-1]
 

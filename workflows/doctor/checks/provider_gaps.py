@@ -22,7 +22,7 @@ from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
-from workflows.holding.deployments import ProviderController, find_provider_deployments, format_version, read_controller
+from workflows.holding.deployments import ProviderController, find_provider_deployments, read_controller
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
 from workflows.holding.gaps import find_gap
 from workflows.holding.policy import GatePolicy, read_policy
@@ -88,11 +88,11 @@ def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, 
             yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
         elif adapter.gate and controller.version and controller.version > adapter.gate.newest_release:
             yield warning_row(
-                f"not checked: whether {adapter.kind} provider {format_version(controller.version)} can be gated; "
-                f"this release knows it up to {format_version(adapter.gate.newest_release)}"
+                f"not checked: whether {adapter.kind} provider {controller.version} can be gated; "
+                f"this release knows it up to {adapter.gate.newest_release}"
             )
         elif controller.version:
-            yield good(f"{adapter.kind} provider {format_version(controller.version)}")
+            yield good(f"{adapter.kind} provider {controller.version}")
         else:
             yield warning_row(f"the image of {controller.name} has no version; it may not be gated")
 

@@ -15,7 +15,7 @@ from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
-from guards.talos.versions import MinorVersion, parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 from workflows.doctor.checks.programs import find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
@@ -114,7 +114,7 @@ def _check_bootstrap_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield _check_talosctl([releases.TALOS_BY_PROVIDER_RELEASE[release] for release in installed], image.tag)
 
 
-def _check_talosctl(versions: list[MinorVersion], tag: str) -> ResultRow:
+def _check_talosctl(versions: list[Version], tag: str) -> ResultRow:
     """Warn if talosctl is newer than the Talos release on which the bootstrap provider is built.
 
     Runs validate config patches with talosctl. A newer one may accept a key that the provider then rejects.
@@ -128,7 +128,7 @@ def _check_talosctl(versions: list[MinorVersion], tag: str) -> ResultRow:
         return warning_row(message, _LIST_DEPLOYMENTS)
 
     oldest = min(versions)
-    provider_release = releases.format_minor_version(oldest)
+    provider_release = oldest.tag
     message = f"talosctl {tag}; the bootstrap provider is built on Talos {provider_release}"
     if talosctl_version <= oldest:
         return good(message)

@@ -10,7 +10,7 @@ Sources: PrepareKubeadmConfigsForDiff and ComputeDesiredKubeadmConfig in Cluster
 from itertools import product
 from typing import Any
 
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import Version, parse_minor_version
 from workflows.gitops.edits.values import (
     FieldPath,
     dict_at,
@@ -92,7 +92,7 @@ def drop_in_place_fields(config: KubeadmConfigSpec, version: str) -> Any:
     """Return the part of a control plane's configuration that only a new machine can get."""
     # For these Kubernetes versions, Cluster API turns this feature gate on unless the configuration sets it.
     minor_version = parse_minor_version(version)
-    if minor_version and (1, 31) <= minor_version < (1, 36):
+    if minor_version and Version(1, 31) <= minor_version < Version(1, 36):
         config = with_defaults(config, {CLUSTER_CONFIG: {"featureGates": {"ControlPlaneKubeletLocalMode": True}}})
     # The control plane updates CoreDNS in the running cluster.
     return normalize_config(with_value(config, (CLUSTER_CONFIG, "dns"), None))

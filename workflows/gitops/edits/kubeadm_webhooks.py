@@ -6,7 +6,7 @@ may use local or external etcd, but an existing one cannot switch.
 
 from collections.abc import Iterator
 
-from guards.core.gate.machines.versions import parse_version_numbers
+from guards.shared.versions import scan_version
 from workflows.gitops.edits import kubeadm
 from workflows.gitops.edits.effect import read_certificate_expiry_days
 from workflows.gitops.edits.kubeadm import (
@@ -180,12 +180,12 @@ def check_kubeadm_update(new: Object, old: Object) -> Iterator[AdmissionViolatio
 
 def _check_coredns_update(config: KubeadmConfigSpec, old_config: KubeadmConfigSpec) -> Iterator[AdmissionViolation]:
     path = (CLUSTER_CONFIG, "dns", "imageTag")
-    version = parse_version_numbers(str(value_at(config, *path) or ""))
-    old_version = parse_version_numbers(str(value_at(old_config, *path) or ""))
+    version = scan_version(str(value_at(config, *path) or ""))
+    old_version = scan_version(str(value_at(old_config, *path) or ""))
     if not version or not old_version or version == old_version:
         return
 
     if version < old_version:
         yield AdmissionViolation((*_CONFIG_PATH, *path), "must not go back to an older CoreDNS", rule="immutable")
-    elif version[:3] > _NEWEST_COREDNS:
+    elif version.release > _NEWEST_COREDNS:
         yield AdmissionViolation((*_CONFIG_PATH, *path), "may be too new for the provider to migrate", is_certain=False)

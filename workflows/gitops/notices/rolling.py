@@ -8,8 +8,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from guards.core.gate.machines.versions import parse_version_numbers
 from guards.kube.access import CLUSTER
+from guards.shared.versions import scan_version
 from workflows.gitops.changes.enforced import read_run_parameters
 from workflows.gitops.changes.focus import split_by_cluster
 from workflows.gitops.changes.model import ClusterKey, PoolChange
@@ -104,6 +104,4 @@ def object_name_of(finding: VerifyFinding) -> str:
 
 
 def _changes_minor_version(change: PoolChange) -> bool:
-    old_major_minor = parse_version_numbers(change.old_version)[:2]
-    new_major_minor = parse_version_numbers(change.pool.version)[:2]
-    return old_major_minor != new_major_minor
+    return scan_version(change.old_version).minor != scan_version(change.pool.version).minor

@@ -13,7 +13,6 @@ from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
 from guards.core.gate.machines.outdated import is_outdated
-from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait
@@ -27,6 +26,7 @@ from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
 from guards.shared.storage import parse_storage
 from guards.shared.values import Ready
+from guards.shared.versions import scan_version
 from workflows.live.insight import Insight, sort_by_severity
 from workflows.live.next_run import cli_command
 from workflows.live.notices.collect import collect_notices
@@ -102,7 +102,7 @@ def _sorted_machines(poll: Poll) -> Iterable[Machine]:
 
 def sort_versions(versions: Iterable[str]) -> tuple[str, ...]:
     """Return the distinct, non-empty versions, oldest first."""
-    return tuple(sorted({version for version in versions if version}, key=parse_version_numbers))
+    return tuple(sorted({version for version in versions if version}, key=scan_version))
 
 
 def _pool_status(situation: Situation, pool: Pool) -> PoolStatus:

@@ -18,7 +18,6 @@ from datetime import datetime, timedelta
 from guards.core.gate.conditions.node_tests import takes_only_failing_nodes
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
-from guards.core.gate.machines.versions import parse_version_numbers
 from guards.core.gate.replacements.baselines import (
     build_comparison,
     latest_reading,
@@ -43,6 +42,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, new_run_remedy
+from guards.shared.versions import scan_version
 
 _TIME_TO_SEE_A_COMMIT = timedelta(minutes=1)  # a person can commit and submit between two polls of the active run
 
@@ -83,7 +83,7 @@ def _takes_only_released(poll: Poll, pool: Pool, removal: Removal) -> bool:
 
 def _is_upgrade(pool: Pool, machine: Machine) -> bool:
     """Return whether the control plane's Kubernetes version would rise, which cannot be taken back."""
-    is_older = parse_version_numbers(machine.version) < parse_version_numbers(pool.version)
+    is_older = scan_version(machine.version) < scan_version(pool.version)
     return pool.scope is Scope.CONTROL_PLANE and is_older
 
 

@@ -8,7 +8,6 @@ internal/controllers/machineset/machineset_preflight.go, enabled since Cluster A
 `revert_limit` says how far the control plane can go back.
 """
 
-import re
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
@@ -20,19 +19,17 @@ from guards.parameters import Scope
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.rules import RuleId
 from guards.shared.naming import STABLE_CONTROL_PLANE
+from guards.shared.versions import Version, scan_version
 
 _MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
 
-_MINORS_PER_MAJOR = 1000
-"""The factor that combines a major and a minor version in one number: v1.35 becomes 1035."""
-
-_ETCD_BY_TALOS: dict[tuple[int, ...], tuple[int, int]] = {
-    **{(1, minor): (3, 5) for minor in range(2, 11)},
-    (1, 11): (3, 6),
-    (1, 12): (3, 6),
-    (1, 13): (3, 6),
-    (1, 14): (3, 7),
+_ETCD_BY_TALOS = {
+    **{Version(1, minor): Version(3, 5) for minor in range(2, 11)},
+    Version(1, 11): Version(3, 6),
+    Version(1, 12): Version(3, 6),
+    Version(1, 13): Version(3, 6),
+    Version(1, 14): Version(3, 7),
 }
 """The minor version of etcd that each Talos runs, unless its configuration pins an image.
 
@@ -42,19 +39,14 @@ NEWEST_LISTED_TALOS = max(_ETCD_BY_TALOS)
 """Any later release has at least the etcd of this one."""
 
 
-def parse_version_numbers(version: str) -> list[int]:
-    """Return a version's numeric components, so that v1.9.0 sorts before v1.10.0."""
-    return [int(number) for number in re.findall(r"\d+", version)]
-
-
 def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether Cluster API creates no machine for this MachineDeployment until the control plane is upgraded."""
     if not needs_stable_control_plane(workers):
         return False
     for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
-        target_version = parse_version_numbers(control_plane.version)
+        target_version = scan_version(control_plane.version)
         for machine in snapshot.machines_in_pool(control_plane):
-            if machine.version and parse_version_numbers(machine.version) < target_version:
+            if machine.version and scan_version(machine.version) < target_version:
                 return True
     return False
 
@@ -66,13 +58,13 @@ def needs_stable_control_plane(workers: Pool) -> bool:
 
 def could_join_now(snapshot: Snapshot, workers: Pool) -> bool:
     """Return whether this pool's version suits every API server of a control plane that is being upgraded."""
-    worker_minor = parse_version_numbers(workers.version)[:2]
+    worker_minor = scan_version(workers.version).minor
     for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         if find_blocking_skew(workers, control_plane):
             return False
         # A kubelet must not have a newer minor version than any API server. Cluster API compares only the specs.
         for machine in snapshot.machines_in_pool(control_plane):
-            if parse_version_numbers(machine.version)[:2] < worker_minor:
+            if scan_version(machine.version).minor < worker_minor:
                 return False
     return bool(worker_minor)  # False if the workers' version is unknown
 
@@ -90,8 +82,8 @@ def find_blocking_skew(workers: Pool, control_plane: Pool) -> str | None:
 
 def describe_version_skew(workers: Pool, version: str, control_plane: str) -> str | None:
     """Return why the workers' version violates the version skew policy if the control plane runs `version`, or None."""
-    worker_minor = parse_version_numbers(workers.version)[:2]
-    server_minor = parse_version_numbers(version)[:2]
+    worker_minor = scan_version(workers.version).minor
+    server_minor = scan_version(version).minor
     if not worker_minor or not server_minor:
         return None
 
@@ -137,18 +129,16 @@ def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[PreconditionOut
         )
 
 
-def _minor_ordinal(version: str) -> int | None:
-    """Return a number that grows by one with each minor version; None if the text is no version."""
-    parts = parse_version_numbers(version)
-    if len(parts) <= 1:
-        return None
-    major, minor = parts[:2]
-    return major * _MINORS_PER_MAJOR + minor
+def _minor_of(version: str) -> Version | None:
+    """Return the minor version; None if the text has fewer than two numbers."""
+    numbers = scan_version(version)
+    return numbers.minor if len(numbers) > 1 else None
 
 
-def _format_minor(ordinal: int) -> str:
-    major_part, minor_part = divmod(ordinal, _MINORS_PER_MAJOR)
-    return f"v{major_part}.{minor_part}"
+def _released_minor_of(version: str) -> Version | None:
+    """Return the minor version; None also for the v0.0 of a development build, whose age is unknown."""
+    minor = _minor_of(version)
+    return None if minor == Version(0, 0) else minor
 
 
 def check_version_change(running: Collection[str], target_version: str) -> VersionViolation | None:
@@ -157,27 +147,27 @@ def check_version_change(running: Collection[str], target_version: str) -> Versi
     `running` holds the versions that its machines run now. Going back to the oldest minor version among them is always
     allowed.
     """
-    valid = [version for version in running if _minor_ordinal(version) is not None]
-    oldest = min(valid, key=parse_version_numbers, default="")
-    oldest_minor = _minor_ordinal(oldest)
-    target_minor = _minor_ordinal(target_version)
+    valid = [version for version in running if _minor_of(version) is not None]
+    oldest = min(valid, key=scan_version, default="")
+    oldest_minor = _minor_of(oldest)
+    target_minor = _minor_of(target_version)
     if oldest_minor is None or target_minor is None:
         return None
     change = f"{oldest} → {target_version}"
-    if target_minor > oldest_minor + 1:
+    if target_minor > oldest_minor.add_minors(1):
         cause = f"{change} skips a Kubernetes minor version, and API servers may differ by one at most"
-        fix = f"set the version to {_format_minor(oldest_minor + 1)} in git, and complete that rollout first"
+        fix = f"set the version to {oldest_minor.add_minors(1).tag} in git, and complete that rollout first"
         return VersionViolation("minor-skip", cause, fix)
     if target_minor < oldest_minor:
         cause = f"{change} is a downgrade across a Kubernetes minor version"
         cause += ", which etcd and the API server do not support"
-        return VersionViolation("downgrade", cause, f"set the version back to {_format_minor(oldest_minor)} in git")
+        return VersionViolation("downgrade", cause, f"set the version back to {oldest_minor.tag} in git")
     return None
 
 
 def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
     """Yield a violation for an unsupported version step, and for workers that would fall too far behind."""
-    target_minor = _minor_ordinal(pool.version)
+    target_minor = _minor_of(pool.version)
     if target_minor is None:
         return
     running_versions = _running_versions(snapshot, pool)
@@ -188,7 +178,8 @@ def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[Versio
         yield violation
 
     is_upgrade = any(_is_older(version, target_minor) for version in running_versions)
-    too_old = [worker for worker in workers if _is_older(worker.version, target_minor - _MAX_KUBELET_SKEW)]
+    oldest_kubelet = target_minor.add_minors(-_MAX_KUBELET_SKEW)
+    too_old = [worker for worker in workers if _is_older(worker.version, oldest_kubelet)]
     if is_upgrade and too_old:
         yield _kubelet_skew_violation(too_old, pool.version)
 
@@ -201,14 +192,14 @@ def _running_workers(snapshot: Snapshot) -> list[Machine]:
     return [worker for worker in exclude_deleting(snapshot.machines_in_scope(Scope.WORKERS)) if worker.node_name]
 
 
-def _is_late_revert(pool: Pool, target_minor: int, running: list[str], workers: list[Machine]) -> bool:
+def _is_late_revert(pool: Pool, target_minor: Version, running: list[str], workers: list[Machine]) -> bool:
     """Return whether an upgrade is reverted while the last old machine is gone and its successor has not joined.
 
     All running machines then have the newer version, so only the workers show that this is no downgrade.
     """
     lacks_a_member = len(running) < pool.replicas
-    came_from_target = not workers or any(_minor_ordinal(worker.version) == target_minor for worker in workers)
-    all_run_next_minor = {_minor_ordinal(version) for version in running} == {target_minor + 1}
+    came_from_target = not workers or any(_minor_of(worker.version) == target_minor for worker in workers)
+    all_run_next_minor = {_minor_of(version) for version in running} == {target_minor.add_minors(1)}
     return lacks_a_member and came_from_target and all_run_next_minor
 
 
@@ -223,12 +214,10 @@ def _kubelet_skew_violation(workers: list[Machine], target_version: str) -> Vers
     return VersionViolation("kubelet-skew", cause, fix)
 
 
-def _is_older(version: str, than_minor: int) -> bool:
-    """Return whether the version precedes the one whose `_minor_ordinal` is `than_minor`. False if it is invalid."""
-    ordinal = _minor_ordinal(version)
-    if not ordinal:
-        return False
-    return ordinal < than_minor
+def _is_older(version: str, than_minor: Version) -> bool:
+    """Return whether the version precedes that minor version. False if it is invalid."""
+    minor = _released_minor_of(version)
+    return minor is not None and minor < than_minor
 
 
 def _worker_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
@@ -241,7 +230,7 @@ def _worker_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolat
             yield VersionViolation("version-skew", cause, f"correct the version of {pool} in git")
 
 
-def default_etcd_version(talos: tuple[int, ...]) -> tuple[int, int] | None:
+def default_etcd_version(talos: Version) -> Version | None:
     """Return the etcd of a minor version of Talos, or None if that is too old. For a newer one, it is a lower bound."""
     return _ETCD_BY_TALOS.get(min(talos, NEWEST_LISTED_TALOS))
 
@@ -269,7 +258,7 @@ def revert_limit(snapshot: Snapshot) -> str:
         talos = _oldest_talos_that_joins(snapshot, pool)
         limits = []
         if kubernetes and (talos or any(_is_older(machine.version, kubernetes) for machine in snapshot.machines)):
-            limits.append(f"on Kubernetes {_format_minor(kubernetes)} or newer")
+            limits.append(f"on Kubernetes {kubernetes.tag} or newer")
         if talos:
             limits.append(f"on Talos {talos} or newer with its current etcd, because an older etcd cannot join it")
         if limits:
@@ -277,12 +266,12 @@ def revert_limit(snapshot: Snapshot) -> str:
     return ""
 
 
-def _oldest_allowed_kubernetes(snapshot: Snapshot, pool: Pool) -> int | None:
-    """Return the `_minor_ordinal` below which the rule `downgrade` refuses the control plane. None if it is unknown."""
+def _oldest_allowed_kubernetes(snapshot: Snapshot, pool: Pool) -> Version | None:
+    """Return the minor version below which the rule `downgrade` refuses the control plane. None if it is unknown."""
     running_versions = _running_versions(snapshot, pool)
-    oldest = min(filter(None, map(_minor_ordinal, running_versions)), default=None)
-    if oldest and _is_late_revert(pool, oldest - 1, running_versions, _running_workers(snapshot)):
-        return oldest - 1
+    oldest = min(filter(None, map(_released_minor_of, running_versions)), default=None)
+    if oldest and _is_late_revert(pool, oldest.add_minors(-1), running_versions, _running_workers(snapshot)):
+        return oldest.add_minors(-1)
     return oldest
 
 
@@ -293,14 +282,14 @@ def _oldest_talos_that_joins(snapshot: Snapshot, pool: Pool) -> str:
     first with their etcd.
     """
 
-    def talos_of(machine: Machine) -> tuple[int, ...]:
-        return tuple(parse_version_numbers(machine.talos_version)[:2])
+    def talos_of(machine: Machine) -> Version:
+        return scan_version(machine.talos_version).minor
 
-    oldest = min(map(talos_of, _etcd_members(snapshot, pool)), default=())
+    oldest = min(map(talos_of, _etcd_members(snapshot, pool)), default=Version())
     etcd = default_etcd_version(oldest)
     if etcd is None or etcd == min(_ETCD_BY_TALOS.values()):
         return ""
-    major, minor = first = min(talos for talos, its_etcd in _ETCD_BY_TALOS.items() if its_etcd == etcd)
+    first = min(talos for talos, its_etcd in _ETCD_BY_TALOS.items() if its_etcd == etcd)
     if oldest == first or any(machine.talos_version and talos_of(machine) < first for machine in snapshot.machines):
-        return f"v{major}.{minor}"
+        return first.tag
     return ""

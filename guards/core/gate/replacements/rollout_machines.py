@@ -14,7 +14,6 @@ from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.machines.versions import (
     could_join_now,
-    parse_version_numbers,
     revert_limit,
     waits_for_control_plane,
 )
@@ -31,6 +30,7 @@ from guards.core.wording.phrases import join_truncated
 from guards.core.workloads import ClusterBaseline, ComparisonReading
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy
+from guards.shared.versions import scan_version
 
 REVERT_COMMIT_REMEDY = safe_remedy(
     "if a commit has broken the workload, revert it, and commit a correction only once that is rolled out"
@@ -209,7 +209,7 @@ def _versions_to_upgrade(poll: Poll) -> list[str]:
         machine.version
         for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
         for machine in poll.snapshot.machines_in_pool(pool)
-        if machine.version and parse_version_numbers(machine.version) < parse_version_numbers(pool.version)
+        if machine.version and scan_version(machine.version) < scan_version(pool.version)
     ]
 
 
@@ -217,7 +217,7 @@ def _version_to_restore(poll: Poll) -> str:
     """Return the version before the pending upgrade, or "" once a control-plane machine has had it."""
     versions = _versions_to_upgrade(poll)
     has_begun = len(versions) < len(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE))
-    return "" if has_begun else max(versions, key=parse_version_numbers)
+    return "" if has_begun else max(versions, key=scan_version)
 
 
 def revert_commit_remedy(poll: Poll) -> Remedy:

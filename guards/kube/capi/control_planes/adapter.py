@@ -15,9 +15,9 @@ from guards.kube.capi.conditions import MISSING_CONDITION, Condition
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.ports import Object
 from guards.shared.values import MachineDeletion, Reference
+from guards.shared.versions import Version
 
 Path = tuple[str, ...]  # the keys that lead to a field, such as `("spec", "version")`
-Release = tuple[int, int, int]  # major, minor, patch
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,8 +28,8 @@ class AnnotationGate:
     by rejecting that write.
     """
 
-    releases: tuple[Release, Release]  # those known to set the annotation first; the upper bound is exclusive
-    newest_release: Release  # in that range; a later patch is gated too, but reported as not checked
+    releases: tuple[Version, Version]  # those known to set the annotation first; the upper bound is exclusive
+    newest_release: Version  # in that range; a later patch is gated too, but reported as not checked
 
 
 @dataclass(frozen=True, slots=True)

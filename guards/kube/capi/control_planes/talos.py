@@ -24,6 +24,7 @@ from guards.kube.fields import get_dict, get_int, get_list, get_str, require_str
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
+from guards.shared.versions import Version
 
 _CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 _CONDITIONS_PATH = ("status", "conditions")
@@ -88,7 +89,7 @@ TALOS = TalosAdapter(
     config_path=_CONFIG_PATH,
     immutable_bootstrap=True,
     image="cluster-api-control-plane-talos-controller",
-    gate=AnnotationGate(releases=((0, 5, 13), (0, 6, 0)), newest_release=(0, 5, 14)),
+    gate=AnnotationGate(releases=(Version(0, 5, 13), Version(0, 6, 0)), newest_release=Version(0, 5, 14)),
     remediable=True,
     event="tcp",
 )

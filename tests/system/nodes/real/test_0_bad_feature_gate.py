@@ -9,7 +9,7 @@ from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
 from ci.cluster.settings import pins
 from guards.judge import flag_table
-from guards.talos.versions import parse_minor_version
+from guards.shared.versions import parse_minor_version
 from tests.system.nodes.lab import Kubectl, Lab, holds, wait_for
 
 pytestmark = pytest.mark.nodes

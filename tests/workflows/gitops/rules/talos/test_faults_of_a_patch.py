@@ -3,8 +3,8 @@
 import pytest
 
 from guards.judge.talos.patches import find_patch_faults
+from guards.shared.versions import parse_minor_version
 from guards.shared.yaml_reading import parse_documents
-from guards.talos.versions import parse_minor_version
 
 SECTIONS = "version, debug, persist, machine, cluster"
 EMPTIED = "removes the generated configuration, so no machine could boot"
