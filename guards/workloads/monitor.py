@@ -197,7 +197,7 @@ def _compare(
     baseline = comparison.baseline
     if not parameters.tests_nodes:
         baseline = replace(baseline, passed_tests=())
-    if comparison.restart_counts is not None:  # an operator may have tainted the successor since it passed
+    if comparison.is_recheck:  # an operator may have tainted the successor since it passed
         watched = tuple(workload for workload in baseline.workloads if workload.kind in _WATCHED_KINDS)
         baseline = replace(baseline, workloads=watched, taints=None)
 

@@ -12,6 +12,7 @@ Beside its causes, each notice has a topic, by which repeated notices are recogn
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import NamedTuple
 
 from guards.core.gate.conditions.whole_cluster import describe_owed
@@ -169,6 +170,74 @@ class _NextRun(NamedTuple):
     findings: tuple[Finding, ...]
 
 
+@dataclass(frozen=True)
+class _IdleCluster:
+    """A cluster with work and no run, classified. Several classes can apply, as to a commit during a stop."""
+
+    poll: Poll
+    record: RequestRecord
+    lease_state: LeaseState
+    has_trigger: bool
+
+    @cached_property
+    def workload_problems(self) -> dict[str, str]:
+        return find_workload_problems(self.poll, self.record)
+
+    @cached_property
+    def problems(self) -> dict[str, str]:
+        return find_machine_problems(self.poll) | self.workload_problems
+
+    @cached_property
+    def replacement_texts(self) -> list[str]:
+        return _describe_open_replacements(self.poll)
+
+    @cached_property
+    def next_run(self) -> _NextRun:
+        return _predict_next_run(self.poll, self.lease_state, pools_to_resume(self.poll, self.record))
+
+    @cached_property
+    def state(self) -> _IdleState:
+        return _describe_idle_state(self.poll, self.record, self.next_run)
+
+    @cached_property
+    def is_stopped(self) -> bool:
+        return bool(stopped_pools_with_work(self.poll, self.record))
+
+    @property
+    def is_new_change(self) -> bool:
+        """Whether the work is a change that no run has begun."""
+        request = self.record.request
+        if self.is_stopped:  # a person continues the rollout that was stopped, but a later commit still has its turn
+            is_same_rollout = request is not None and are_specs_unchanged(request, self.poll.snapshot)
+            return not (is_same_rollout and is_all_work_stopped(self.poll, self.record))
+        return request is None or self.state.topic == HELD_TOPIC or self.record.run_ending is Ending.CHANGED
+
+    @property
+    def awaits_turn(self) -> bool:
+        """Whether there is no trigger, so that a person or a Workflow has yet to give this cluster its turn."""
+        return not self.has_trigger and self.poll.parameters.enforce and self.is_new_change
+
+    @property
+    def is_chosen(self) -> bool:
+        """Whether a person has chosen that no run is active."""
+        return is_halted(self.poll) or ((self.is_stopped or self.awaits_turn) and not self.replacement_texts)
+
+    @property
+    def is_whole(self) -> bool:
+        return are_all_available(self.poll) and not self.workload_problems
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether the wait is chosen, and nothing needs attention meanwhile."""
+        is_in_maintenance = self.is_stopped and not self.problems and is_whole_but_for_maintenance(self.poll)
+        return self.is_chosen and (self.is_whole or is_in_maintenance)
+
+    @property
+    def ended_causes(self) -> tuple[str, ...]:
+        """The causes that were announced, if all are over."""
+        return announced_causes(self.record) if self.is_whole and self.next_run.can_start else ()
+
+
 def waiting_work_notice(
     poll: Poll, record: RequestRecord, lease_state: LeaseState, *, has_trigger: bool = True
 ) -> BackstopNotice | None:
@@ -177,52 +246,52 @@ def waiting_work_notice(
     The backstop sends this notice if no run is active and it starts none itself. The notice says why the rollout is
     idle and what is left. It suggests a new run only if that run would pass its preflight.
     """
-    workload_problems = find_workload_problems(poll, record)
-    problems = find_machine_problems(poll) | workload_problems
-    is_stopped = bool(stopped_pools_with_work(poll, record))
-    if _may_start_soon(poll, record) and not problems and not is_stopped:
+    idle = _IdleCluster(poll, record, lease_state, has_trigger)
+    if _is_too_early(idle):
         return None
-    if problems and _has_just_been_stopped(poll, record):
-        return None
+    causes = (*idle.problems, *_refusal_causes(idle.next_run))
+    return BackstopNotice(idle.state.topic, _idle_findings(idle), idle.is_quiet, causes, idle.ended_causes)
 
-    next_run = _predict_next_run(poll, lease_state, pools_to_resume(poll, record))
-    idle_state = _describe_idle_state(poll, record, next_run)
-    replacement_texts = _describe_open_replacements(poll)
 
-    # Without a trigger, a change that no run has begun waits for a person or a Workflow to give this cluster its turn.
-    is_new_change = record.request is None or idle_state.topic == HELD_TOPIC or record.run_ending is Ending.CHANGED
-    if is_stopped:  # a person continues the rollout that was stopped, but a later commit still has its turn
-        is_same_rollout = record.request is not None and are_specs_unchanged(record.request, poll.snapshot)
-        is_new_change = not (is_same_rollout and is_all_work_stopped(poll, record))
-    awaits_turn = not has_trigger and poll.parameters.enforce and is_new_change
-    is_chosen = is_halted(poll) or ((is_stopped or awaits_turn) and not replacement_texts)
-    if is_chosen and is_cluster_unreachable(poll.snapshot) and not problems:
-        return None  # a failed read pages only after `stuckAfter`
+def _is_too_early(idle: _IdleCluster) -> bool:
+    if idle.problems:
+        return _has_just_been_stopped(idle.poll, idle.record)
+    if _may_start_soon(idle.poll, idle.record) and not idle.is_stopped:
+        return True
+    return idle.is_chosen and is_cluster_unreachable(idle.poll.snapshot)  # a failed read pages only after `stuckAfter`
 
-    is_whole = are_all_available(poll) and not workload_problems
-    ended_causes = announced_causes(record) if is_whole and next_run.can_start else ()
-    reason = "a change waits for this cluster's turn" if awaits_turn and not is_stopped else idle_state.reason
-    if problems:
-        reason = f"{describe_problems(problems, record)}; {reason}"
-    elif ended_causes and idle_state.topic != RECOVERED_TOPIC:
-        is_refusal_over = all(cause.startswith(_REFUSED) for cause in ended_causes)
-        reason = f"{'a run could start again' if is_refusal_over else 'all machines are available again'}; {reason}"
 
-    text = "; ".join(filter(None, (reason, _summarize_work(poll, replacement_texts))))
-    remedies = _suggest_remedies(poll, record, next_run, is_stopped=is_stopped)
-    if workload_problems:
+def _idle_findings(idle: _IdleCluster) -> tuple[Finding, ...]:
+    """Return the finding about the waiting work, and then what the next run's preflight would say."""
+    poll, record = idle.poll, idle.record
+    preflight_findings = idle.next_run.findings
+    remedies: tuple[Remedy, ...]
+    if idle.workload_problems:
         remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
-    elif awaits_turn:
+    elif idle.awaits_turn:
         remedies = (commands.explain_remedy(poll),)
-        next_run = next_run._replace(findings=tuple(map(_without_new_run, next_run.findings)))
-    finding = Finding("stopped" if is_stopped else "no-run", text, remedies=remedies)
-    causes = (*problems, *_refusal_causes(next_run))
-    findings = (with_blocked_sync_advice(poll, finding) if is_new_change else finding, *next_run.findings)
-    if is_stopped and problems:  # ending the stop must not pass for the remedy of a machine
+        preflight_findings = tuple(map(_without_new_run, preflight_findings))
+    else:
+        remedies = _suggest_remedies(poll, record, idle.next_run, is_stopped=idle.is_stopped)
+
+    text = "; ".join(filter(None, (_explain_idleness(idle), _summarize_work(poll, idle.replacement_texts))))
+    finding = Finding("stopped" if idle.is_stopped else "no-run", text, remedies=remedies)
+    findings = (with_blocked_sync_advice(poll, finding) if idle.is_new_change else finding, *preflight_findings)
+    if idle.is_stopped and idle.problems:  # ending the stop must not pass for the remedy of a machine
         findings = tuple(without_ordinary_run(poll, finding) for finding in findings)
-    findings = findings_with_start(poll, predict_start(poll, record, lease_state), findings)
-    is_calm = is_whole or (is_stopped and not problems and is_whole_but_for_maintenance(poll))
-    return BackstopNotice(idle_state.topic, findings, is_chosen and is_calm, causes, ended_causes)
+    return findings_with_start(poll, predict_start(poll, record, idle.lease_state), findings)
+
+
+def _explain_idleness(idle: _IdleCluster) -> str:
+    """Say why no run is active, after what is broken or has recovered."""
+    reason = "a change waits for this cluster's turn" if idle.awaits_turn and not idle.is_stopped else idle.state.reason
+    if idle.problems:
+        return f"{describe_problems(idle.problems, idle.record)}; {reason}"
+    if not idle.ended_causes or idle.state.topic == RECOVERED_TOPIC:
+        return reason
+    if all(cause.startswith(_REFUSED) for cause in idle.ended_causes):
+        return f"a run could start again; {reason}"
+    return f"all machines are available again; {reason}"
 
 
 def _without_new_run(finding: Finding) -> Finding:
