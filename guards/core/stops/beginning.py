@@ -20,15 +20,15 @@ from guards.parameters import SCOPES
 _MAX_CLOCK_ERROR = timedelta(seconds=5)  # between two estimates of the API server's time
 
 
+def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
+    """Return whether a Workflow was created before the latest stop. Within one second, the stop counts as later."""
+    return record.stopped_at is not None and created_at <= record.stopped_at
+
+
 def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
     """Record that a person has stopped the rollout at this time."""
     at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
     return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=Stop(scopes=SCOPES))
-
-
-def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
-    """Return whether a Workflow was created before the latest stop. Within one second, the stop counts as later."""
-    return record.stopped_at is not None and created_at <= record.stopped_at
 
 
 def with_commanded_stop(record: RequestRecord, snapshot: Snapshot, at: datetime) -> RequestRecord:

@@ -3,11 +3,19 @@
 from dataclasses import replace
 
 from guards.core import request_record
-from guards.core.request_record import ENDED_TOPIC, Ending, Origin, RequestRecord, Stop, fingerprint_specs
+from guards.core.request_record import (
+    ENDED_TOPIC,
+    Ending,
+    Origin,
+    RequestRecord,
+    Stop,
+    fingerprint_specs,
+    machine_spec_of,
+)
 from guards.core.requests.admission import with_ending
 from guards.core.requests.lost_events import ControlPlaneGeneration
 from guards.parameters import SCOPES
-from tests.support.core.builders import CLUSTER, NOON, after
+from tests.support.core.builders import CLUSTER, CP, NOON, after, pool
 from tests.support.core.requests import recorded, seen
 
 
@@ -57,3 +65,7 @@ def test_record_covers_the_generations_of_its_own_control_plane():
     assert generation.is_recorded_in(recorded())
     assert not replace(generation, generation=3).is_recorded_in(recorded())
     assert not replace(generation, uid="restored").is_recorded_in(recorded())
+
+
+def test_rollout_after_is_a_part_of_the_machines_spec():
+    assert machine_spec_of(pool(CP, rollout_after=NOON)) != machine_spec_of(pool(CP))
