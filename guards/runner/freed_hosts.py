@@ -272,7 +272,7 @@ class HostRebooter:
         OwnWorkflowReader(self.cluster, self.session).require_running()
         cluster_object = self.cluster.get(CLUSTER, parameters.cluster_namespace, parameters.cluster_name)
         cluster_facts = parse_cluster(cluster_object, self.cluster.served_version(CLUSTER))
-        _withhold_if(reboots.cluster_stopped_reason(cluster_facts))
+        _withhold_if(reboots.cluster_frozen_reason(cluster_facts))
 
     def _require_network_boot(self, poll: Poll, host: FreedHost) -> None:
         _withhold_if(reboots.host_must_stay_up_reason(poll, host, boot_service_nodes(self.cluster)))

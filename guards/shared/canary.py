@@ -18,7 +18,7 @@ _DEFAULTS_KEY = ""
 
 
 class Canary(BaseModel):
-    """The soak time and approval stops of one pool, or the defaults of a Cluster."""
+    """The soak time and approval points of one pool, or the defaults of a Cluster."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel, defer_build=True)
 

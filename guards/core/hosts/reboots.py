@@ -104,8 +104,8 @@ def not_released_reason(server: ServerState | None) -> str:
     return ""
 
 
-def cluster_stopped_reason(cluster: ClusterFacts) -> str:
-    """Return how an operator has stopped all changes to the Cluster, or "" if nobody has."""
+def cluster_frozen_reason(cluster: ClusterFacts) -> str:
+    """Return how an operator has frozen all changes to the Cluster, or "" if nobody has."""
     if cluster.hold_annotation is not None:
         return f"Cluster {cluster.name} is on hold"
     if cluster.paused:

@@ -82,9 +82,9 @@ def test_server_must_be_accepted_and_named_by_no_machine() -> None:
 
 
 def test_paused_or_deleting_cluster_stops_reboots() -> None:
-    assert not reboots.cluster_stopped_reason(CLUSTER)
-    assert reboots.cluster_stopped_reason(replace(CLUSTER, paused=True))
-    assert reboots.cluster_stopped_reason(replace(CLUSTER, deleting=True))
+    assert not reboots.cluster_frozen_reason(CLUSTER)
+    assert reboots.cluster_frozen_reason(replace(CLUSTER, paused=True))
+    assert reboots.cluster_frozen_reason(replace(CLUSTER, deleting=True))
 
 
 NEEDED = {
