@@ -2,6 +2,7 @@
 
 import copy
 import pickle
+from itertools import pairwise
 
 import pytest
 
@@ -30,7 +31,7 @@ def test_parsing_takes_the_leading_numbers_and_scanning_all(text, parsed, scanne
 
 def test_versions_are_ordered_by_number_and_then_by_build():
     ordered = ["", "v1.9.9", "v1.10", "v1.10.0", "v1.10.0+rke2r1", "v1.10.0+rke2r2", "v1.10.1", "v2.0.0"]
-    assert sorted(ordered[::-1], key=scan_version) == ordered
+    assert all(scan_version(older) < scan_version(newer) for older, newer in pairwise(ordered))
 
 
 def test_parts_of_a_version_are_versions():
