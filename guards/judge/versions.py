@@ -8,7 +8,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.machines.versions import check_version_change, describe_version_skew
+from guards.core.gate.machines.versions import describe_version_skew
+from guards.core.gate.preconditions.versions import check_version_change
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.os_images import find_image_versions
 from guards.judge.successor import BLANK_POOL, Successor

@@ -1,27 +1,19 @@
-"""The version rules that can keep a new machine from being created, or from joining.
+"""Predict from the versions whether Cluster API creates a new machine, and whether that can join.
 
 Cluster API checks versions before it creates a worker, but not before it deletes one. Without a spare machine, a worker
 is deleted first, and its pool then stays one machine short until these checks pass. Source:
 internal/controllers/machineset/machineset_preflight.go, enabled since Cluster API 1.9.
 
-`version_outcomes` adds the version changes that Kubernetes supports for a control plane and its kubelets, and
-`revert_limit` says how far the control plane can go back.
+`revert_limit` says how far the control plane can go back. `preconditions.versions` refuses a version on these facts.
 """
-
-from collections.abc import Collection, Iterator
-from typing import NamedTuple
 
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
 from guards.core.model import Machine, Pool, Snapshot
-from guards.core.outcomes import PreconditionOutcome, Status
-from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
-from guards.shared.messages.remedies import safe_remedy
-from guards.shared.messages.rules import RuleId
 from guards.shared.naming import STABLE_CONTROL_PLANE
 from guards.shared.versions import Version, scan_version
 
-_MAX_KUBELET_SKEW = 3
+MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
 
 _ETCD_BY_TALOS = {
@@ -100,8 +92,8 @@ def describe_version_skew(workers: Pool, version: str, control_plane: str) -> st
         return f"version is {workers.version}, must not be newer than {version} of {control_plane}"
 
     is_same_major = worker_minor[0] == server_minor[0]
-    if is_same_major and server_minor[1] - worker_minor[1] > _MAX_KUBELET_SKEW:
-        limit = f"must be at most {_MAX_KUBELET_SKEW} minor versions behind"
+    if is_same_major and server_minor[1] - worker_minor[1] > MAX_KUBELET_SKEW:
+        limit = f"must be at most {MAX_KUBELET_SKEW} minor versions behind"
         return f"version is {workers.version}, {limit} {version} of {control_plane}"
     return None
 
@@ -111,25 +103,7 @@ def _skips_check(workers: Pool, check: str) -> bool:
     return check in workers.skipped_preflight_checks or "All" in workers.skipped_preflight_checks
 
 
-class VersionViolation(NamedTuple):
-    """A version change that Kubernetes does not support."""
-
-    rule: RuleId
-    cause: str
-    fix_message: str
-
-
-def version_outcomes(snapshot: Snapshot, pool: Pool) -> Iterator[PreconditionOutcome]:
-    """Yield a failed precondition for each version rule that forbids rolling the pool out to its target version."""
-    find_violations = _control_plane_violations if pool.scope is Scope.CONTROL_PLANE else _worker_violations
-    for rule, cause, fix in find_violations(snapshot, pool):
-        remedy = safe_remedy(fix)
-        yield PreconditionOutcome(
-            rule, Status.FAILED, pool_reference=pool.reference, object_name=pool.name, message=cause, remedies=(remedy,)
-        )
-
-
-def _minor_of(version: str) -> Version | None:
+def minor_of(version: str) -> Version | None:
     """Return the minor version; None if the text has fewer than two numbers."""
     numbers = scan_version(version)
     return numbers.minor if len(numbers) > 1 else None
@@ -137,97 +111,33 @@ def _minor_of(version: str) -> Version | None:
 
 def _released_minor_of(version: str) -> Version | None:
     """Return the minor version; None also for the v0.0 of a development build, whose age is unknown."""
-    minor = _minor_of(version)
+    minor = minor_of(version)
     return None if minor == Version(0, 0) else minor
 
 
-def check_version_change(running: Collection[str], target_version: str) -> VersionViolation | None:
-    """Return the rule, the cause and the fix if the control plane cannot change to `target_version`.
-
-    `running` holds the versions that its machines run now. Going back to the oldest minor version among them is always
-    allowed.
-    """
-    valid = [version for version in running if _minor_of(version) is not None]
-    oldest = min(valid, key=scan_version, default="")
-    oldest_minor = _minor_of(oldest)
-    target_minor = _minor_of(target_version)
-    if oldest_minor is None or target_minor is None:
-        return None
-    change = f"{oldest} → {target_version}"
-    if target_minor > oldest_minor.add_minors(1):
-        cause = f"{change} skips a Kubernetes minor version, and API servers may differ by one at most"
-        fix = f"set the version to {oldest_minor.add_minors(1).tag} in git, and complete that rollout first"
-        return VersionViolation("minor-skip", cause, fix)
-    if target_minor < oldest_minor:
-        cause = f"{change} is a downgrade across a Kubernetes minor version"
-        cause += ", which etcd and the API server do not support"
-        return VersionViolation("downgrade", cause, f"set the version back to {oldest_minor.tag} in git")
-    return None
-
-
-def _control_plane_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
-    """Yield a violation for an unsupported version step, and for workers that would fall too far behind."""
-    target_minor = _minor_of(pool.version)
-    if target_minor is None:
-        return
-    running_versions = _running_versions(snapshot, pool)
-    workers = _running_workers(snapshot)
-
-    violation = check_version_change(running_versions, pool.version)
-    if violation and not _is_late_revert(pool, target_minor, running_versions, workers):
-        yield violation
-
-    is_upgrade = any(_is_older(version, target_minor) for version in running_versions)
-    oldest_kubelet = target_minor.add_minors(-_MAX_KUBELET_SKEW)
-    too_old = [worker for worker in workers if _is_older(worker.version, oldest_kubelet)]
-    if is_upgrade and too_old:
-        yield _kubelet_skew_violation(too_old, pool.version)
-
-
-def _running_versions(snapshot: Snapshot, pool: Pool) -> list[str]:
+def versions_in_service(snapshot: Snapshot, pool: Pool) -> list[str]:
     return [machine.version for machine in snapshot.machines_in_pool(pool) if machine.node_name]
 
 
-def _running_workers(snapshot: Snapshot) -> list[Machine]:
+def workers_in_service(snapshot: Snapshot) -> list[Machine]:
     return [worker for worker in exclude_deleting(snapshot.machines_in_scope(Scope.WORKERS)) if worker.node_name]
 
 
-def _is_late_revert(pool: Pool, target_minor: Version, running: list[str], workers: list[Machine]) -> bool:
+def is_late_revert(pool: Pool, target_minor: Version, running: list[str], workers: list[Machine]) -> bool:
     """Return whether an upgrade is reverted while the last old machine is gone and its successor has not joined.
 
     All running machines then have the newer version, so only the workers show that this is no downgrade.
     """
     lacks_a_member = len(running) < pool.replicas
-    came_from_target = not workers or any(_minor_of(worker.version) == target_minor for worker in workers)
-    all_run_next_minor = {_minor_of(version) for version in running} == {target_minor.add_minors(1)}
+    came_from_target = not workers or any(minor_of(worker.version) == target_minor for worker in workers)
+    all_run_next_minor = {minor_of(version) for version in running} == {target_minor.add_minors(1)}
     return lacks_a_member and came_from_target and all_run_next_minor
 
 
-def _kubelet_skew_violation(workers: list[Machine], target_version: str) -> VersionViolation:
-    example = workers[0]
-    owner = f"MachineDeployment {example.pool}" if example.pool else "without a pool"
-    cause = (
-        f"the kubelet of {join_machine_names(workers)} ({example.version}, {owner}) "
-        f"would be more than {_MAX_KUBELET_SKEW} minor versions behind {target_version}"
-    )
-    fix = "revert the control plane's version in git, and upgrade the workers first"
-    return VersionViolation("kubelet-skew", cause, fix)
-
-
-def _is_older(version: str, than_minor: Version) -> bool:
+def is_older(version: str, than_minor: Version) -> bool:
     """Return whether the version precedes that minor version. False if it is invalid."""
     minor = _released_minor_of(version)
     return minor is not None and minor < than_minor
-
-
-def _worker_violations(snapshot: Snapshot, pool: Pool) -> Iterator[VersionViolation]:
-    """Yield a violation if the workers' version differs too much from the control plane's."""
-    if awaits_topology_version(snapshot, pool):
-        return
-    for control_plane in snapshot.pools_in_scope(Scope.CONTROL_PLANE):
-        if skew := find_blocking_skew(pool, control_plane):
-            cause = f"{skew}, or Cluster API creates no replacement"
-            yield VersionViolation("version-skew", cause, f"correct the version of {pool} in git")
 
 
 def default_etcd_version(talos: Version) -> Version | None:
@@ -257,7 +167,7 @@ def revert_limit(snapshot: Snapshot) -> str:
         kubernetes = _oldest_allowed_kubernetes(snapshot, pool)
         talos = _oldest_talos_that_joins(snapshot, pool)
         limits = []
-        if kubernetes and (talos or any(_is_older(machine.version, kubernetes) for machine in snapshot.machines)):
+        if kubernetes and (talos or any(is_older(machine.version, kubernetes) for machine in snapshot.machines)):
             limits.append(f"on Kubernetes {kubernetes.tag} or newer")
         if talos:
             limits.append(f"on Talos {talos} or newer with its current etcd, because an older etcd cannot join it")
@@ -268,9 +178,9 @@ def revert_limit(snapshot: Snapshot) -> str:
 
 def _oldest_allowed_kubernetes(snapshot: Snapshot, pool: Pool) -> Version | None:
     """Return the minor version below which the rule `downgrade` refuses the control plane. None if it is unknown."""
-    running_versions = _running_versions(snapshot, pool)
+    running_versions = versions_in_service(snapshot, pool)
     oldest = min(filter(None, map(_released_minor_of, running_versions)), default=None)
-    if oldest and _is_late_revert(pool, oldest.add_minors(-1), running_versions, _running_workers(snapshot)):
+    if oldest and is_late_revert(pool, oldest.add_minors(-1), running_versions, workers_in_service(snapshot)):
         return oldest.add_minors(-1)
     return oldest
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from guards.core.gate.machines.named import precondition_view
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.versions import version_outcomes
 from guards.core.gate.preconditions.findings import outcome_to_finding
 from guards.core.gate.preconditions.probe_rules import unevaluated_outcome
+from guards.core.gate.preconditions.versions import version_outcomes
 from guards.core.gate.preconditions.volumes import data_loss_outcomes, machines_to_wipe
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status

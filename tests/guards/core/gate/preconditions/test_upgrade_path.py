@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.gate.machines.versions import check_version_change, version_outcomes
+from guards.core.gate.preconditions.versions import check_version_change, version_outcomes
 from tests.support.gate.polls import NEW, cases, make_poll, pool_of
 
 UPGRADING = "old+v1.34 new new"
