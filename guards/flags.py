@@ -17,6 +17,7 @@ from pydantic import BaseModel, ValidationError
 
 from guards.exits import Exit
 from guards.parameters import CONTRACT, KNOBS, USER_PARAMETER_SPECS, Parameters
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.parameter_specs import ParameterSpec
 from guards.shared.site_values import read_site_values
@@ -38,7 +39,7 @@ FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_SPECS)
 """Every flag: the parameters of a run (`KNOBS`), and those of `backstop`, the periodic search for missed runs."""
 _SPEC_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
 
-_ALIGN_VERSIONS = "bring both to the same release (set `image` in rollout.yaml, capi-rollout export, then sync)"
+_ALIGN_VERSIONS = f"to bring both to the same release, set `image` in rollout.yaml, then {INSTALL_HINT}"
 Model = TypeVar("Model", bound=BaseModel)
 
 

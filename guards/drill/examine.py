@@ -45,7 +45,7 @@ from guards.runner.notifier import Receiver
 from guards.shared.argo.hooks import CALL_PARAMETER
 from guards.shared.argo.trials import ROWS_OUTPUT
 from guards.shared.check_specs import decode_checks
-from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, parse_probes
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
@@ -147,7 +147,7 @@ class Drill:
     def _send_test_notification(self) -> DrillRow:
         if self.receiver is None:
             detail = "none is configured, so a held or failed rollout notifies nobody; set `notify` (docs/alerts.md)"
-            return DrillRow("notification", "unknown", detail, next="capi-rollout export")
+            return DrillRow("notification", "unknown", detail, next=INSTALL_COMMAND)
 
         send_error = self.receiver.send(drill_message(self.parameters, self.clock.now()))
         if send_error:

@@ -39,7 +39,7 @@ from guards.shared.argo.trials import (
     TrialMethod,
     parse_trials,
 )
-from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.log_tail import flatten_hook_message
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.messages.text import printable
@@ -63,7 +63,6 @@ _SKIP_REASONS = {
     TrialMethod.OPAQUE: "not tried: it has no command that can be replaced for certain, or uses a variable of the run",
 }
 
-_EXPORT_COMMAND = "capi-rollout export"
 _MAX_MESSAGE_CHARS = 1_200
 _SIDECAR_REMEDIES = (
     safe_remedy("name a mirror of the image in preconditions.talosctl, and run install"),
@@ -209,8 +208,8 @@ def _row_from_pod(trial: Trial, pod: Object, parameters: VerdictParameters, now:
 def _row_without_result(name: str, trial: Trial | None, parameters: VerdictParameters) -> DrillRow:
     """Return the row of a hook that the template lacks, that cannot be tried, or whose pod never finished."""
     if trial is None:
-        cause = "this WorkflowTemplate does not have the hook; export and sync"
-        return DrillRow(name, "bad", cause, next=_EXPORT_COMMAND)
+        cause = "this WorkflowTemplate does not have the hook"
+        return DrillRow(name, "bad", cause, next=INSTALL_COMMAND)
     if reason := _SKIP_REASONS.get(trial.method):
         return DrillRow(trial.title, "unknown", reason, next="capi-rollout doctor")
     command = f"argo get -n {parameters.workflow_namespace} {parameters.workflow_name}"
@@ -229,7 +228,7 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
     if exit_message := _EXIT_MESSAGE.match(message):
         error_text = exit_message[1]
         if trial.method is TrialMethod.IMPORTS:
-            return f"{error_text}; give the hook an image that has it", _EXPORT_COMMAND
+            return f"{error_text}; give the hook an image that has it", INSTALL_COMMAND
         if trial.method is TrialMethod.STORAGE:
             suggested_command = get_output(node, "result")
             return error_text, suggested_command or logs_command
@@ -257,7 +256,7 @@ def _diagnose_setup(trial: Trial, message: str, kubectl: str, parameters: Verdic
         cause = CANNOT_START_PREFIX + message.partition("is forbidden: ")[2]
         if "service account" in cause:
             return cause, f"{kubectl} get serviceaccounts"
-        return cause, _EXPORT_COMMAND
+        return cause, INSTALL_COMMAND
 
     # The pod lacks a Secret: either a kubeconfig that `connect` creates, or one of the user's own.
     hook_kubeconfig = f"capi-rollout-{HOOK_TEMPLATE_PREFIX}{trial.name}"
@@ -278,8 +277,8 @@ def _create_secret_command(kubectl: str, trial: Trial, secret: str) -> str:
 def _build_result(workflow: Object, rows: list[DrillRow], parameters: VerdictParameters) -> Result:
     """Return the step's result. If any rows have failed, the message describes the first of them."""
     if not rows:
-        export = safe_remedy("export and sync", _EXPORT_COMMAND)
-        finding = Finding(rule="", text="preflight has not named the hooks to try", remedies=(export,))
+        install = safe_remedy("apply rollout.yaml", INSTALL_COMMAND)
+        finding = Finding(rule="", text="preflight has not named the hooks to try", remedies=(install,))
         return Result.failed(Exit.CONTRACT, finding)
 
     failed_rows = [row for row in rows if row.result == "bad"]

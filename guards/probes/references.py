@@ -18,6 +18,7 @@ from guards.kube.fields import get_dict, get_list, get_str, is_deleting
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.context import ProbeContext
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.values import Reference
@@ -133,7 +134,7 @@ def _unreadable_template(context: ProbeContext, pool: Pool, template_ref: Refere
         )
     elif template_ref.group != BOOTSTRAP_GROUP or _is_of_configured_provider(context, template_ref):
         status = Status.UNKNOWN
-        fix = "run capi-rollout export, and sync"
+        fix = f"run {INSTALL_HINT}"
     else:
         status = Status.SKIPPED
         fix = "grant that to check it"

@@ -16,6 +16,7 @@ from guards.kube.capi.templates import parse_machine_template
 from guards.probes.context import ProbeContext
 from guards.probes.successor_reader import read_successor, with_members
 from guards.probes.successors import CONFIGURATION_RULES, evaluate_rules
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.remedies import safe_remedy
 from guards.talos.talosctl import Talosctl, TalosctlUnavailable, talosctl_session
 
@@ -56,7 +57,7 @@ def _require_recent_talosctl(pool: Pool, successor: Successor) -> Iterator[Preco
         needed = target.tag
         text = f"talosctl {available.tag} is too old to validate a configuration for Talos {needed}"
         fix = safe_remedy(
-            f"in rollout.yaml set `preconditions: {{talosctl: {{tag: {needed}.0}}}}`, then capi-rollout export, "
-            f"and sync; for `plan`, install talosctl {needed}"
+            f"in rollout.yaml set `preconditions: {{talosctl: {{tag: {needed}.0}}}}`, then {INSTALL_HINT}; "
+            f"for `plan`, install talosctl {needed}"
         )
         yield PreconditionOutcome("talos-config", Status.UNKNOWN, pool.reference, pool.name, text, remedies=(fix,))

@@ -20,7 +20,7 @@ from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.output.journal import Journal
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.argo.step_names import EXIT_CODE_OUTPUT, FINDINGS_OUTPUT, RUN_OUTPUT
-from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.remedies import inspection_remedy, remedy_to_json, safe_remedy, sort_by_risk
 from guards.shared.naming import (
     INSTANCE_LABEL,
@@ -144,7 +144,7 @@ def _require_mutex_free(cluster: ManagementCluster, parameters: SubmitParameters
 def _read_template(cluster: ManagementCluster, parameters: SubmitParameters) -> Object:
     """Return the rollout's WorkflowTemplate. Refuse if it is missing, or lacks a parameter that the step passes."""
     description = f"WorkflowTemplate {parameters.workflow_namespace}/{WORKFLOW_TEMPLATE}"
-    apply_overlay = (safe_remedy("export and apply the overlay", "capi-rollout export"),)
+    apply_overlay = (safe_remedy("apply rollout.yaml", INSTALL_COMMAND),)
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, parameters.workflow_namespace, WORKFLOW_TEMPLATE)
     except NotFound as error:

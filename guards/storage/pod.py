@@ -31,6 +31,7 @@ from guards.kube.ports import ManagementCluster
 from guards.output.journal import OUTPUTS_FOLDER, TERMINATION_LOG
 from guards.shared.argo.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
 from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
 from guards.shared.messages.remedies import in_workload_cluster
 from guards.shared.messages.text import printable
@@ -109,7 +110,7 @@ class StepPod:
             (entry,) = parse_storage(values.get(STORAGE_ENTRY_INPUT, ""))
             phase = _parse_phase(verb)
         except ValueError:
-            self._report_failure(f"{verb}: the run passed no storage entry; next: capi-rollout export, then sync")
+            self._report_failure(f"{verb}: the run passed no storage entry; next: {INSTALL_HINT}")
             return Exit.CONTRACT
 
         try:

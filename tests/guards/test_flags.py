@@ -93,7 +93,7 @@ def test_all_invalid_step_parameters_are_reported_in_one_error() -> None:
 
 @pytest.mark.parametrize("contract", ["1", "2", "3", "5", ""])
 def test_version_mismatch_between_workflow_template_and_image_exits_78_before_other_validation(contract: str) -> None:
-    with pytest.raises(BadInput, match=f"contract '{contract}'.*capi-rollout export") as caught:
+    with pytest.raises(BadInput, match=f"contract '{contract}'.*capi-rollout install") as caught:
         read_parameters({"contract": contract, "clusterName": "?", "new": "1"})
     assert caught.value.exit is Exit.CONTRACT
 

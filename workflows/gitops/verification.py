@@ -50,7 +50,7 @@ NOT_APPLIED_SUFFIX = "; nothing in this tree applies it"
 
 @dataclass(frozen=True, slots=True)
 class VerifyReport:
-    """The result of verify: findings sorted by file and line, and counts of what was checked."""
+    """The result of verify: errors and then warnings, by file and line, and counts of what was checked."""
 
     findings: tuple[VerifyFinding, ...]
     file_count: int
@@ -228,4 +228,6 @@ def _sort_and_deduplicate(findings: list[VerifyFinding]) -> list[VerifyFinding]:
     for finding in errors_first:
         text = finding.description.removesuffix(NOT_APPLIED_SUFFIX)
         unique.setdefault((finding.rule, finding.place, finding.subject, text), finding)
-    return sorted(unique.values(), key=lambda finding: (finding.place, finding.rule, finding.description))
+    return sorted(
+        unique.values(), key=lambda each: (each.severity is Severity.WARNING, each.place, each.rule, each.description)
+    )

@@ -6,13 +6,12 @@ from dataclasses import dataclass, field
 from guards.kube.fields import get_dict, get_label, get_str
 from guards.kube.ports import Object
 from guards.parameters import Role
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.naming import CONTROL_PLANE_LABEL
 from workflows.holding.deployments import ProviderController
 from workflows.holding.policy import GatePolicy
 
-EXPORT_HINT = "in rollout.yaml, then capi-rollout export"
-APPLY_HINT = f"{EXPORT_HINT}, and apply"
-EXPORT_AGAIN_HINT = "run capi-rollout export, and apply gate-policy.yaml"
+APPLY_HINT = f"in rollout.yaml, then {INSTALL_HINT}"
 UPGRADE_HINT = "follow docs/migrating.md#upgrade-the-controllers"
 
 

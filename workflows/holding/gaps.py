@@ -25,7 +25,8 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.holding.evidence import APPLY_HINT, EXPORT_AGAIN_HINT, UPGRADE_HINT, GatedPool, GateEvidence, GateGap
+from guards.shared.messages.cli_hints import INSTALL_HINT
+from workflows.holding.evidence import APPLY_HINT, UPGRADE_HINT, GatedPool, GateEvidence, GateGap
 
 
 def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
@@ -41,12 +42,12 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
         fix = "restore the gate, or set enforce: false for this cluster"
         return GateGap(pool, evidence.inactive_reason, fix)
     if policy and not policy.selects_cluster:
-        return GateGap(pool, "the admission policy does not list its cluster", EXPORT_AGAIN_HINT)
+        return GateGap(pool, "the admission policy does not list its cluster", f"run {INSTALL_HINT}")
     if policy and key in policy.exempt_pool_keys:
         cause = "the admission policy exempts it"
         if evidence.exempt_pool_keys is None:  # nothing shows that the exemption is unintended
             return GateGap(pool, cause)
-        return GateGap(pool, cause, fix_message=EXPORT_AGAIN_HINT)  # the configuration does not exempt it
+        return GateGap(pool, cause, fix_message=f"run {INSTALL_HINT}")  # the configuration does not exempt it
 
     if pool.scope is Scope.CONTROL_PLANE:
         return _control_plane_gap(pool, evidence)
@@ -62,7 +63,7 @@ def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | Non
             continue
         is_config_file_right = evidence.configured_providers[0] in fitting
         if is_config_file_right:  # only the WorkflowTemplate is out of date
-            return GateGap(pool, f"the manifests were exported for {provider}", "run capi-rollout export, and apply")
+            return GateGap(pool, f"the manifests were exported for {provider}", f"run {INSTALL_HINT}")
         cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
         if provider == registry.ANY_PROVIDER:
             cause = "its kind is not supported"
@@ -108,7 +109,7 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
         return GateGap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {APPLY_HINT}")
     if evidence.policy and not evidence.policy.covers(adapter):
         if evidence.configured_providers:
-            fix = EXPORT_AGAIN_HINT
+            fix = f"run {INSTALL_HINT}"
         else:
             fix = f"set controlPlaneProvider: {adapter.provider} {APPLY_HINT}"
         return GateGap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)

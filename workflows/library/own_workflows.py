@@ -26,6 +26,7 @@ from pydantic.alias_generators import to_camel
 from guards.flags import find_cluster, read_parameters, refuse_replacement_in_a_step
 from guards.library.arguments import RunParameters
 from guards.parameters import USER_PARAMETER_SPECS
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import GUARDS_ACCOUNT, INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
 from workflows.library.runs import RunError, parameters_as_text, translate_errors
@@ -210,7 +211,7 @@ def _require_runnable(site: Site, workflow: Workflow) -> None:
     if "submitter" not in site.service_accounts:
         raise RunError(
             f"the step needs the ServiceAccount {SUBMITTER_ACCOUNT}. Next: add `serviceAccounts: [submitter]` "
-            "to the config file, then capi-rollout export, and apply the overlay"
+            f"to the config file, then {INSTALL_HINT}"
         )
     if workflow.namespace not in (None, site.argo.namespace):
         raise RunError(

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from guards.simulator.rehearsals.fault import Fault
     from guards.simulator.rehearsals.scenarios import Scenario
 
-REMEDIATION_HEADING = "remediation faults (a machine is stuck; remediation is enabled)"
+_FAULTS_NOTE = "You can also name a fault or its rule. `capi-rollout rehearse --help` lists the faults."
 
 
 class _Choice(NamedTuple):
@@ -36,16 +36,14 @@ def fault_names() -> list[str]:
 
 
 def print_scenarios(output: OutputFormat) -> None:
-    """Print the scenarios and faults that can be simulated on the example cluster."""
+    """Print the scenarios of the example cluster. The formats for programs have the faults too."""
     from guards.simulator.rehearsals.catalogue import FAULTS
     from guards.simulator.rehearsals.scenarios import SCENARIOS
 
     scenarios = [_to_choice(scenario, scenario.summary) for scenario in SCENARIOS.values()]
     faults = [_to_choice(fault, fault.label) for fault in FAULTS.values() if fault.name not in SCENARIOS]
 
-    scenario_section = f"scenarios, with their exit codes:\n{_format_choices(scenarios)}"
-    fault_section = f"{REMEDIATION_HEADING}:\n{_format_choices(faults)}"
-    table = f"{scenario_section}\n\n{fault_section}"
+    table = f"scenarios, with their exit codes:\n{_format_choices(scenarios)}\n\n{_FAULTS_NOTE}"
     choices = scenarios + faults
     names = "\n".join(choice.name for choice in choices)
     print_output([choice._asdict() for choice in choices], output, table=table, name=names)

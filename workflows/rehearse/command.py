@@ -24,7 +24,7 @@ from typer.core import TyperCommand
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
-from workflows.rehearse.choices import REMEDIATION_HEADING, fault_names, print_scenarios, scenario_names
+from workflows.rehearse.choices import fault_names, print_scenarios, scenario_names
 from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_warnings
 from workflows.terminal.options import ClusterOptions, parameter_flags
 from workflows.terminal.problem import CommandError
@@ -71,7 +71,7 @@ class CommandWithFaultList(TyperCommand):
                 ordinary.append((fault.name, fault.summary))
         with formatter.section("faults: --fault NAME or NAME@POOL (also @workers, @control-plane)"):
             formatter.write_dl(ordinary)
-        with formatter.section(REMEDIATION_HEADING):
+        with formatter.section("remediation faults (a machine is stuck; remediation is enabled)"):
             formatter.write_dl(remediated)
         super().format_epilog(ctx, formatter)
 

@@ -16,7 +16,7 @@ from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServe
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
 from guards.runner.follower import WorkflowFollower
-from guards.shared.messages.cli_hints import WORKFLOWS, cli_hint
+from guards.shared.messages.cli_hints import INSTALL_HINT, WORKFLOWS, cli_hint
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
 from workflows.live.run import parse_run, run_label_selector
 from workflows.submission.backend import ArgoBackend
@@ -120,7 +120,7 @@ def _instance_id(template: Object, target: Target) -> str | None:
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance "
             f"{template_instance}, but argo.instanceID is {target.argo_instance_id}. "
-            f"Next: capi-rollout export && {APPLY_COMMAND}",
+            f"Next: {INSTALL_HINT}",
         )
     return template_instance or target.argo_instance_id
 
@@ -153,7 +153,7 @@ def check_template(template: Object, target: Target) -> None:
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter "
             f"{', '.join(unknown_parameters)}: "
-            f"it was exported by a different release. Next: capi-rollout export && {APPLY_COMMAND}",
+            f"it was exported by a different release. Next: {INSTALL_HINT}",
         )
 
 

@@ -29,6 +29,7 @@ from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import creation_time, get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.values import Reference
 
 SourceTemplates = dict[Reference, Reference | None]
@@ -293,7 +294,7 @@ def why_conditions_may_be_stale(
     except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
         raise
     except Forbidden as error:
-        return (f"{reference} cannot be read ({error}): next: capi-rollout export, and sync",)
+        return (f"{reference} cannot be read ({error}): next: {INSTALL_HINT}",)
     except (NotFound, NotServed):
         pass
     problem = why_reconcile_may_end_early(template, cluster_uid)

@@ -6,6 +6,7 @@ from guards.core.model import Pool, Snapshot
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.values import Reference
 
 
@@ -25,7 +26,7 @@ def with_detected_provider(parameters: Parameters, snapshot: Snapshot) -> Parame
 def infrastructure_advice(kind: Kind) -> str:
     """Return the instruction for adding this kind of infrastructure machine to the config file."""
     entry = f"{{group: {kind.group}, version: {kind.versions[0]}, machines: {kind}, templates: {kind}Template}}"
-    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then capi-rollout export, and sync"
+    return f"add to clusters[].infrastructure of rollout.yaml: - {entry}, then {INSTALL_HINT}"
 
 
 def add_provider_limits(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
@@ -80,7 +81,7 @@ def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parame
     return (
         f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
         f"{reference}; in rollout.yaml set controlPlaneProvider: {choices} for this cluster, "
-        "then capi-rollout export, and sync"
+        f"then {INSTALL_HINT}"
     )
 
 

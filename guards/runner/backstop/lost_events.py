@@ -33,7 +33,7 @@ from guards.kube.lease.requests import read_request_record, update_request_recor
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
-from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import INSTALL_HINT, cli_hint
 from guards.shared.naming import CLUSTER_LABEL
 from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters, BackstopStarts
 
@@ -80,7 +80,7 @@ class LostEventCheck:
         adapters = registry.adapters_for_kind(kind)
         if not adapters:
             problem = registry.unsupported_kind_message(kind)
-            yield BackstopReport(f"{problem}; next: capi-rollout export, and sync", Exit.CONTRACT)
+            yield BackstopReport(f"{problem}; next: {INSTALL_HINT}", Exit.CONTRACT)
             return
         try:
             generations = request_first_served(

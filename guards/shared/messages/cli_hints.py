@@ -9,6 +9,10 @@ import re
 PROGRAM = "capi-rollout"  # the installed CLI; if it was started under another name, its terminal output shows that one
 MODULE_COMMAND = "python -m workflows"
 """The command that runs the CLI from a Git clone. Stored messages can use this form."""
+INSTALL_HINT = f"{PROGRAM} install (under GitOps, add --no-apply and sync)"
+"""How to make a change to rollout.yaml take effect, as part of a sentence."""
+INSTALL_COMMAND = f"{PROGRAM} install  # with --no-apply under Argo CD or Flux"
+"""The same, as a line that can be pasted."""
 
 CLUSTERS = "clusters.cluster.x-k8s.io"
 MACHINES = "machines.cluster.x-k8s.io"

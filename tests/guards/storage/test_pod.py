@@ -145,7 +145,7 @@ def test_remedies_of_a_refusal_reach_the_run_as_data_and_name_their_cluster(work
 def test_call_without_an_entry_names_the_fix(workload):
     code, message = workload.run("afterMachine", **{STORAGE_ENTRY_INPUT: ""})
     assert code == Exit.CONTRACT
-    assert "capi-rollout export" in message
+    assert "capi-rollout install" in message
 
 
 @pytest.mark.thorough

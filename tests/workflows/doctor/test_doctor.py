@@ -211,7 +211,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
         "WorkflowTemplate argo/capi-rollout-orchestrator",
         "kubectl apply -k overlay/management/argo-workflows",
     ),
-    "another release": ("template", another_release, "another rollout.yaml or another release", "capi-rollout export"),
+    "another release": ("template", another_release, "another rollout.yaml or another release", "capi-rollout install"),
     "no such image": ("image", no_such_image, "ImagePullBackOff: Back-off pulling image", "describe pod capi-homelab"),
     "no sensor": (
         "trigger",
@@ -246,7 +246,7 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
     ),
     "edited": ("template", edited, "differs from what export writes: spec.priority", "export --diff"),
     "no run yet": ("image", own_image, "quay.io/me/guards:1", "drill --cluster homelab"),
-    "placeholder": ("image", lambda cluster: cluster.remove("Pod", "capi-homelab"), "is a placeholder", "export"),
+    "placeholder": ("image", lambda cluster: cluster.remove("Pod", "capi-homelab"), "is a placeholder", "install"),
     "just installed": ("last-event", installed_later, "is older than the Sensor", "kubectl get workflows.argoproj.io"),
     "made up for": ("last-event", submitted("all"), "manually", "kubectl get workflows.argoproj.io"),
     "long ago": ("last-event", unheard("2025-01-04T00:00:00Z"), "is older than 7 days", "submit --cluster homelab"),

@@ -77,7 +77,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "kubectl label namespace default capi-rollout/gate-": ("admission-gate", disabled, 3),
     "default/homelab in watch mode": ("admission-gate", watching_template, 3),
     "CRD is from an earlier release": ("admission-gate", OLD_CRD, 3),
-    "export && kubectl apply -f overlay/management/capi-rollout/gate-crd.yaml &&": ("admission-gate", old_policy, 3),
+    "capi-rollout install": ("admission-gate", old_policy, 3),
     "permits do not expire": (
         "admission-gate",
         lambda c: permit_edits.stop_policy_clock(c.simulation),

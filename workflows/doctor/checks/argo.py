@@ -16,8 +16,8 @@ from guards.kube.access import CRON_WORKFLOW, WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe_object, get_dict, get_int, get_label, get_list, get_str
 from guards.kube.ports import Object
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, INSTALL_HINT
 from guards.shared.naming import BACKSTOP_NAME, INSTANCE_LABEL, RUN_RETENTION, WORKFLOW_TEMPLATE
-from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import check_release, find_deployments
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of, managed_namespace
 from workflows.doctor.expected import trigger_objects
@@ -30,9 +30,6 @@ from workflows.doctor.workflow_defaults import (
     SettingEffect,
     find_default_effects,
 )
-from workflows.submission.workflow import APPLY_COMMAND
-
-EXPORT_COMMAND = "capi-rollout export"
 
 _OFFLOAD_VARIABLE = "ALWAYS_OFFLOAD_NODE_STATUS"
 _COMPRESSION_VARIABLE = "WORKFLOW_COMPRESSION_ALGORITHM"
@@ -76,7 +73,7 @@ def _report_no_controller(facts: DoctorFacts) -> ResultRow:
     for deployment in find_deployments(facts, CONTROLLER_IMAGE):
         reasons.append(f"{describe_object(deployment)} {_why_it_ignores_runs(facts, deployment)}")
     message = f"no controller picks up runs with {run_settings}: {'; '.join(reasons)}"
-    return failure_row(message, f"edit argo in rollout.yaml, then {EXPORT_COMMAND}")
+    return failure_row(message, f"edit argo in rollout.yaml, then {INSTALL_HINT}")
 
 
 def find_responsible_controllers(facts: DoctorFacts) -> list[ArgoController]:
@@ -131,7 +128,6 @@ class _WorkflowSource(NamedTuple):
 
     owner: Object
     manifest: Object  # carries the instance ID: the owner itself, or the Workflow inside a Sensor's trigger
-    apply_command: str
 
 
 def check_instance_labels(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -145,7 +141,7 @@ def check_instance_labels(facts: DoctorFacts) -> Iterator[ResultRow]:
         if applied != configured:
             applied_text = _describe_instance(applied, "instance ID")
             message = f"{describe_object(source.owner)} has {applied_text}, rollout.yaml {configured_text}"
-            mismatches.append(failure_row(message, f"{EXPORT_COMMAND} && {source.apply_command}"))
+            mismatches.append(failure_row(message, INSTALL_COMMAND))
 
     yield from dict.fromkeys(mismatches)  # the triggers of one Sensor give the same row
     if sources and not mismatches:
@@ -156,7 +152,7 @@ def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
     """Yield the applied WorkflowTemplate, each trigger of a Sensor, and the backstop's CronWorkflow."""
     site = facts.site
     if template := facts.get(WORKFLOW_TEMPLATE_KIND, site.argo.namespace, WORKFLOW_TEMPLATE):
-        yield _WorkflowSource(owner=template, manifest=template, apply_command=APPLY_COMMAND)
+        yield _WorkflowSource(owner=template, manifest=template)
 
     if site.events.enabled:
         sensor_names = [name for kind, name in trigger_objects(site) if kind is SENSOR]
@@ -164,12 +160,12 @@ def _find_workflow_sources(facts: DoctorFacts) -> Iterator[_WorkflowSource]:
             sensor = facts.get(SENSOR, site.trigger_namespace, name) or {}
             for trigger in get_list(sensor, "spec", "triggers"):
                 workflow = get_dict(trigger, "template", "k8s", "source", "resource")
-                yield _WorkflowSource(owner=sensor, manifest=workflow, apply_command=APPLY_MANAGEMENT_OVERLAY)
+                yield _WorkflowSource(owner=sensor, manifest=workflow)
 
     if site.backstop_mode:
         cron = facts.get(CRON_WORKFLOW, site.argo.namespace, BACKSTOP_NAME)
         if cron:
-            yield _WorkflowSource(owner=cron, manifest=cron, apply_command=APPLY_MANAGEMENT_OVERLAY)
+            yield _WorkflowSource(owner=cron, manifest=cron)
 
 
 def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -192,7 +188,7 @@ def check_defaults(facts: DoctorFacts) -> Iterator[ResultRow]:
     rows = [*setting_rows, *environment_rows]
     if template and get_str(spec, "onExit") and not get_str(template, "spec", "onExit"):
         message = f"{describe_object(template)} has no exit handler, so runs inherit the default onExit"
-        rows.append(failure_row(message, f"{EXPORT_COMMAND} && {APPLY_COMMAND}"))
+        rows.append(failure_row(message, INSTALL_COMMAND))
 
     message = f"no setting in ConfigMap {namespace}/{name} changes an outcome or retention"
     if get_str(spec, "onExit") or get_dict(spec, "hooks", "exit"):

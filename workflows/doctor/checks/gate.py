@@ -17,7 +17,7 @@ from guards.kube.errors import KubeError, NotServed
 from guards.kube.fields import describe_object, get_int, get_label, get_str
 from guards.kube.permits import parse_gate
 from guards.kube.ports import Object
-from guards.shared.messages.cli_hints import MACHINE_DEPLOYMENTS, cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, MACHINE_DEPLOYMENTS, cli_hint
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
@@ -31,7 +31,6 @@ from workflows.live.gate import Liveness
 from workflows.manifests.admission import protection
 from workflows.manifests.admission.objects import CRD_FILE
 from workflows.site import Cluster
-from workflows.submission.workflow import APPLY_COMMAND
 
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
 
@@ -83,14 +82,13 @@ def _check_policy_exemptions(facts: DoctorFacts, cluster: Cluster) -> Iterator[R
         return
 
     exempt_in_policy = set(read_policy(policy, cluster.name).exempt_pool_keys)
-    fix = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
     mismatched_pools = exempt_in_policy.symmetric_difference(cluster.exempt.keys)
     for pool_key in sorted(mismatched_pools):
         pool = f"{pool_key} of {_qualified_name(cluster)}"
         if pool_key in exempt_in_policy:
-            yield failure_row(f"the applied policy exempts {pool}, but the config file does not", fix)
+            yield failure_row(f"the applied policy exempts {pool}, but the config file does not", INSTALL_COMMAND)
         else:
-            yield failure_row(f"the applied policy holds the exempt pool {pool}", fix)
+            yield failure_row(f"the applied policy holds the exempt pool {pool}", INSTALL_COMMAND)
 
 
 def check_namespace_label(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
@@ -106,33 +104,31 @@ def check_template_mode(facts: DoctorFacts, cluster: Cluster) -> Iterator[Result
     if not template:
         return  # the check `template` reports a missing WorkflowTemplate
 
-    export = f"capi-rollout export && {APPLY_COMMAND}"
     try:
         values = read_installed_parameters(template, cluster.namespace, cluster.name, facts.config_maps.get)
     except BadInput as error:
-        yield failure_row(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", export)
+        yield failure_row(f"WorkflowTemplate {WORKFLOW_TEMPLATE}: {error}", INSTALL_COMMAND)
         return
     if values and values.get("enforce") != "true":
         message = f"{describe_object(template)} has {_qualified_name(cluster)} in watch mode, so no run grants permits"
-        yield failure_row(message, export)
+        yield failure_row(message, INSTALL_COMMAND)
 
 
 def check_probe(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     """Report whether the policy rejected the dry-run probe."""
     probe = facts.gate_test_result(cluster)
     name = _qualified_name(cluster)
-    reinstall = f"capi-rollout export && {_APPLY_CRD} && {APPLY_MANAGEMENT_OVERLAY}"
     coverage = "live for workers only" if _find_known_gap(facts, cluster) else "live"
 
     if probe.state is Liveness.LIVE and probe.failure_reason:
-        yield warning_row(f"{name}: {coverage}, but permits do not expire: {probe.failure_reason}", reinstall)
+        yield warning_row(f"{name}: {coverage}, but permits do not expire: {probe.failure_reason}", INSTALL_COMMAND)
     elif probe.state is Liveness.LIVE:
         yield good(f"{name}: {coverage}, the policy rejected a dry-run probe")
     elif probe.state is Liveness.UNVERIFIED:
         inspect = f"kubectl -n {cluster.namespace} auth can-i update {ROLLOUT_PERMIT.resource} --subresource status"
         yield warning_row(f"{name} could not be probed: {probe.failure_reason}", inspect)
     elif probe.needs_export:
-        yield failure_row(f"{name} is not live: {probe.failure_reason}", reinstall)
+        yield failure_row(f"{name} is not live: {probe.failure_reason}", INSTALL_COMMAND)
     else:
         yield failure_row(f"{name} is not live: {probe.failure_reason}", _permit_install_command(facts, cluster))
 

@@ -10,7 +10,7 @@ from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe_object, get_dict, get_int, get_list, get_str, get_str_list
 from guards.kube.ports import Object
 from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX
-from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, INSTALL_HINT, cli_hint
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import POD, SECRET
@@ -32,7 +32,7 @@ _NEVER_STARTED_REASONS = ("StartError", "ContainerCannotRun")  # of a container 
 _REBUILD = (
     "build the image for every Node's architecture (docs/install.md), and push it under a new tag,\n"
     "because Nodes keep the old one; set image.tag in rollout.yaml, then\n"
-    "capi-rollout export --image && capi-rollout install  # with --no-apply under Argo CD or Flux"
+    f"capi-rollout export --image && {INSTALL_COMMAND}"
 )
 
 
@@ -115,7 +115,7 @@ def _report_unproven(facts: DoctorFacts, images: list[str], container: _Containe
         return warning_row(f"no pod has proved that {subject} works; {cause}", drill)
     for image in images:
         if is_placeholder_image(image):
-            fix = "set image in rollout.yaml, then capi-rollout export"
+            fix = f"set image in rollout.yaml, then {INSTALL_HINT}"
             return warning_row(f"{image} is a placeholder (docs/install.md)", fix)
     return warning_row(f"no pod has run {subject} yet", drill)
 

@@ -6,6 +6,7 @@ from guards.core.wording.phrases import join_truncated
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND
 from guards.kube.fields import describe_object, get_dict, get_list, get_str
 from guards.kube.ports import Object
+from guards.shared.messages.cli_hints import INSTALL_COMMAND
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from workflows.doctor import expected
 from workflows.doctor.facts import DoctorFacts
@@ -57,7 +58,7 @@ def check_template(facts: DoctorFacts, exported: Object) -> Iterator[ResultRow]:
     if _parameter_signatures(applied) != _parameter_signatures(exported):
         yield failure_row(
             f"{describe_object(applied)} has different parameters: it is from another rollout.yaml or another release",
-            f"capi-rollout export && {APPLY_COMMAND}",
+            INSTALL_COMMAND,
         )
         return
 
@@ -85,7 +86,7 @@ def check_config_maps(facts: DoctorFacts, exported: list[Object]) -> Iterator[Re
     if stale_names:
         namespace = facts.site.argo.namespace
         message = f"ConfigMap {join_truncated(stale_names)} in {namespace}: missing, or different from the export"
-        yield failure_row(message, f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}")
+        yield failure_row(message, INSTALL_COMMAND)
 
 
 def _parameter_signatures(template: Object) -> list[tuple[str, list[str]]]:

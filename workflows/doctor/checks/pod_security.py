@@ -9,7 +9,8 @@ from collections.abc import Iterator
 
 from guards.kube.fields import get_dict, get_field, get_label, get_str, get_str_list
 from guards.kube.ports import Object
-from workflows.doctor.checks.argo import EXPORT_COMMAND, find_responsible_controllers
+from guards.shared.messages.cli_hints import INSTALL_HINT
+from workflows.doctor.checks.argo import find_responsible_controllers
 from workflows.doctor.controllers import config_map_of
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, EVENT_BUS, NAMESPACE
@@ -116,7 +117,7 @@ def _check_event_bus(facts: DoctorFacts) -> Iterator[ResultRow]:
 
     label_text = f"namespace {namespace} has {LABEL_PREFIX}/{mode}=restricted"
     message = f"{label_text}, but EventBus {namespace}/{bus.name} runs as root"
-    fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {EXPORT_COMMAND}"
+    fix = f"set events.eventBus.jetstream.restricted: true in rollout.yaml, then {INSTALL_HINT}"
     if mode == "enforce":
         yield failure_row(f"{message}, so its next pods are refused", fix)
     else:

@@ -10,22 +10,20 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEA
 from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_selector, get_str
 from guards.kube.ports import Object
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
-from guards.shared.messages.cli_hints import MACHINE_HEALTH_CHECKS
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, MACHINE_HEALTH_CHECKS
 from guards.shared.naming import AUTOSCALER_PREFIX, permit_name
-from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, POLICY
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.deployments import read_flag, read_service_account
-from workflows.holding.evidence import EXPORT_HINT
+from workflows.holding.evidence import APPLY_HINT
 from workflows.live.gate import Liveness, PolicyTestResult
 from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.policy import CORE_ACCOUNT
 from workflows.manifests.admission.protection import BUDGET_LABEL, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
 
-_EXPORT_AND_APPLY = f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}"
 _POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
@@ -47,9 +45,9 @@ def _compare_with_export(facts: DoctorFacts, namespace: str) -> Iterator[ResultR
         name = exported["metadata"]["name"]
         applied = facts.get(kind, ALL_NAMESPACES, name)
         if applied is None:
-            yield failure_row(f"{kind} {name} does not exist", _EXPORT_AND_APPLY)
+            yield failure_row(f"{kind} {name} does not exist", INSTALL_COMMAND)
         elif applied.get("spec") != exported["spec"]:
-            yield failure_row(f"{kind} {name} differs from the export", _EXPORT_AND_APPLY)
+            yield failure_row(f"{kind} {name} differs from the export", INSTALL_COMMAND)
 
 
 def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool) -> Iterator[ResultRow]:
@@ -64,7 +62,7 @@ def _check_cluster(facts: DoctorFacts, cluster: Cluster, *, policies_match: bool
     exported_settings = _protect_settings(objects.build_rollout_permit(site, cluster))
     if applied_settings != exported_settings:
         message = f"{cluster_name}: its RolloutPermit lacks the config file's protect, budget, exempt or held pools"
-        yield failure_row(message, _EXPORT_AND_APPLY)
+        yield failure_row(message, INSTALL_COMMAND)
     elif not site.protects(cluster):
         key = "protect" if site.enforces(cluster) else "enforce"
         yield good(f"{cluster_name}: off by {key}: false, so deleting a pool deletes all its machines")
@@ -135,7 +133,7 @@ def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRo
         if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
             subject = describe_object(pool)
             message = f"{subject} is autoscaled, but `protect` holds each scale-down until a run permits it"
-            yield warning_row(message, f"list {name} under exempt.machineDeployments {EXPORT_HINT}")
+            yield warning_row(message, f"list {name} under exempt.machineDeployments {APPLY_HINT}")
 
         for health_check in _health_checks_selecting(pool, machines, health_checks):
             subject = describe_object(health_check)
@@ -180,7 +178,7 @@ def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:
             message = f"{subject} does not run as {expected}, so the gate holds no deletion by a MachineHealthCheck"
             if any(map(facts.site.protects, facts.site.clusters)):
                 message += ", and the pools of a deleted Cluster cannot be deleted"
-            yield failure_row(message, f"set clusterApiUser: {user} {EXPORT_HINT}")
+            yield failure_row(message, f"set clusterApiUser: {user} {APPLY_HINT}")
 
 
 def _may_delete_pools(user: str, configured_user: str | None) -> bool:

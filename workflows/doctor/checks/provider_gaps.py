@@ -17,8 +17,8 @@ from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, Del
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
+from guards.shared.messages.cli_hints import INSTALL_COMMAND
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
 from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
@@ -53,7 +53,7 @@ def _check_policy_account(facts: DoctorFacts, cluster: Cluster, adapter: Adapter
         return
     if read_policy(policy, cluster.name).gated_account(adapter) != account:
         message = f"the applied policy does not hold ServiceAccount {account}"
-        yield failure_row(message, f"capi-rollout export && {APPLY_MANAGEMENT_OVERLAY}")
+        yield failure_row(message, INSTALL_COMMAND)
 
 
 def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:

@@ -20,7 +20,7 @@ from workflows.doctor.checks.programs import find_deployments
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
 from workflows.holding.deployments import find_container
-from workflows.holding.evidence import EXPORT_HINT
+from workflows.holding.evidence import APPLY_HINT
 from workflows.manifests.talosctl_image import talosctl_image
 from workflows.site import Cluster
 
@@ -66,7 +66,7 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
     adapter = facts.live_adapter_of(cluster)
     live_provider = adapter.provider if adapter else registry.OTHER_PROVIDER
-    fix = f"set controlPlaneProvider: {live_provider} {EXPORT_HINT}"
+    fix = f"set controlPlaneProvider: {live_provider} {APPLY_HINT}"
 
     if adapter is None:
         problem = registry.unsupported_kind_message(kind) if kind else "no control plane"
@@ -132,5 +132,5 @@ def _check_talosctl(versions: list[Version], tag: str) -> ResultRow:
     message = f"talosctl {tag}; the bootstrap provider is built on Talos {provider_release}"
     if talosctl_version <= oldest:
         return good(message)
-    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {provider_release} release {EXPORT_HINT}"
+    fix = f"upgrade the provider, or set preconditions.talosctl.tag to a {provider_release} release {APPLY_HINT}"
     return warning_row(f"{message}, and may refuse a patch that talosctl accepts", fix)

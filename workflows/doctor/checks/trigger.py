@@ -23,7 +23,7 @@ from workflows.doctor.expected import trigger_objects
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import EVENT_BUS, POD, SENSOR
 from workflows.doctor.rows import ResultRow, failure_row, good, warning_row
-from workflows.holding.evidence import EXPORT_HINT
+from workflows.holding.evidence import APPLY_HINT
 from workflows.sensor import TRIGGER_NAME, runs_namespace
 
 _EVENTS_DISABLED_MESSAGE = "events.enabled is false: no event starts a run"
@@ -139,7 +139,7 @@ def _report_unwatched(facts: DoctorFacts) -> Iterator[ResultRow]:
         adapter = facts.adapter_of(cluster)
         if cluster.trigger and adapter and not _is_watched(facts, adapter, cluster.namespace):
             message = f"Argo Events does not watch its {adapter.kind}, so only the backstop or you start its runs"
-            fix = f"set controlPlaneProvider: {adapter.provider} {EXPORT_HINT}"
+            fix = f"set controlPlaneProvider: {adapter.provider} {APPLY_HINT}"
             yield warning_row(message, fix).for_cluster(f"{cluster.namespace}/{cluster.name}")
 
 
@@ -172,6 +172,8 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
 
     # The change should have started a run. It is no failure if the Sensor came later, or if another run covered it.
     sensor = facts.get(SENSOR, facts.site.trigger_namespace, TRIGGER_NAME)
+    if sensor is None:
+        return warning_row(f"{message}, because the Sensor is not installed")
     if _was_created_after(sensor, generation):
         return warning_row(f"{generation} is older than the Sensor; the next change will test the trigger")
     for other_run in facts.list_objects(WORKFLOW, facts.site.argo.namespace):

@@ -50,4 +50,4 @@ def advice_to_keep_pool(reduction: PoolReduction) -> str:
         return "Restore the Cluster under its old name, or delete it yourself in order to tear it down"
     if reduction.scope is Scope.CONTROL_PLANE:
         return "Restore the control plane under its old name, because it cannot be renamed"
-    return "Keep the pool, or scale it to 0 in steps first"
+    return "Keep the pool, or first scale it down in steps"

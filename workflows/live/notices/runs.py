@@ -43,7 +43,7 @@ _UNFINISHED_SELECTOR = "workflows.argoproj.io/completed=false"
 
 
 def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn if machines are being replaced while no run is polling."""
+    """Warn of an unfinished rollout while no run is polling. It may be stalled, as for lack of a spare host."""
     if not unpaused_rolling_pools(situation.poll.snapshot):
         return
     if situation.active_run:
@@ -57,7 +57,7 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
         remedies.append(suggest_rerun(submit_command(situation)))
     yield Insight(
         level=Level.WARNING,
-        what="Machines are being replaced and no run is monitoring them",
+        what="A rollout is unfinished, and no run is monitoring it",
         since=_unmonitored_since(situation),
         impact="A second machine failure would go unreported.",
         remedies=tuple(remedies),

@@ -23,7 +23,7 @@ LIST = "list metalmachines in fleet label=1"
 LINE = (
     "add to clusters[].infrastructure of rollout.yaml: - {group: infrastructure.cluster.x-k8s.io, "
     "version: %s, machines: MetalMachine, templates: MetalMachineTemplate}, "
-    "then capi-rollout export, and sync"
+    "then capi-rollout install (under GitOps, add --no-apply and sync)"
 )
 
 

@@ -70,7 +70,7 @@ def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cl
 @pytest.mark.thorough
 def test_explain_prints_what_the_rollout_waits_for_and_then_the_command_to_run_next(on: Type) -> None:
     lines = on("explain").stdout.splitlines()
-    assert lines[0] == "Machines are being replaced and no run is monitoring them."
+    assert lines[0] == "A rollout is unfinished, and no run is monitoring it."
     assert lines[2:5] == ["What to do:", "  - Start a run:", "      capi-rollout submit --cluster homelab --watch"]
 
 
