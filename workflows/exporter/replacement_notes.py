@@ -16,14 +16,21 @@ from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 from guards.kube.capi.rows import deployment_strategy_path
+from guards.kube.capi.templates import (
+    BOOTSTRAP,
+    DEPLOYMENT_REPLACING_FIELDS,
+    MACHINE_SPEC_PATH,
+    ReplacingField,
+    parse_reference,
+)
 from guards.kube.errors import Malformed
 from guards.kube.fields import get_annotation, get_bool, get_dict, get_replicas, get_str, get_str_list
 from guards.shared.naming import PAUSED_ANNOTATION
+from guards.shared.values import Reference
 from workflows.exporter.changes import Change
 from workflows.exporter.pool_files import CLUSTER_FILES, CONTROL_PLANE_FILE
 from workflows.manifests.metadata import Manifest
 
-_MACHINE_SPEC = ("spec", "template", "spec")
 _IMAGE_LINE = re.compile(r"^ *image: *(\S+)", re.MULTILINE)
 _GATE_FIRST = "If a rollout is pending, install the gate first, or a machine goes at once"
 _ADVICE = (
@@ -39,8 +46,7 @@ class _ExportedPool:
     replicas: int
     strategy: Manifest
     is_paused: bool
-    machine_fields: dict[str, str]  # by the name that a warning prints
-    config_name: str  # of a worker pool's TalosConfigTemplate
+    machine_fields: dict[str, str | Reference]  # the value of each `ReplacingField`, by its name
     config: Manifest  # the Talos configuration; empty if its file does not change
 
 
@@ -101,15 +107,25 @@ def _find_effects(old: _ExportedPool, new: _ExportedPool | None) -> Iterator[tup
 
 
 def _find_differences(old: _ExportedPool, new: _ExportedPool) -> Iterator[str]:
-    for field, old_value in old.machine_fields.items():
-        if old_value != new.machine_fields[field]:
-            yield _describe(field, old_value, new.machine_fields[field])
+    for name, old_value in old.machine_fields.items():
+        new_value = new.machine_fields[name]
+        if old_value == new_value:
+            continue
+        # A MachineDeployment compares only the reference, but the two templates show why that has changed.
+        has_templates = name == BOOTSTRAP.name and old.config and new.config
+        causes = list(_find_config_differences(old.config, new.config)) if has_templates else []
+        yield from causes or [_describe_field(name, old_value, new_value)]
 
-    if not old.config_name:  # a control plane contains its Talos configuration
+    if BOOTSTRAP.name not in old.machine_fields:  # a control plane contains its Talos configuration
         yield from _find_config_differences(old.config, new.config)
-    elif old.config_name != new.config_name:  # a MachineDeployment compares only the name
-        differences = list(_find_config_differences(old.config, new.config)) if old.config and new.config else []
-        yield from differences or [_describe(TALOS_CONFIG_TEMPLATE.name, old.config_name, new.config_name)]
+
+
+def _describe_field(name: str, old: str | Reference, new: str | Reference) -> str:
+    if not (isinstance(old, Reference) and isinstance(new, Reference)):
+        return _describe(name, str(old), str(new))
+    if (old.kind, old.name) == (new.kind, new.name):
+        return _describe(f"the API group of {name}", old.group, new.group)
+    return _describe(name, f"{old.kind}/{old.name}", f"{new.kind}/{new.name}")
 
 
 def _find_config_differences(old: Manifest, new: Manifest) -> Iterator[str]:
@@ -141,7 +157,7 @@ def _parse_pools(texts: Iterable[str | None]) -> dict[str, _ExportedPool]:
         for document in filter(None, yaml.safe_load_all(text or "")):
             if get_str(document, "kind") == TALOS_CONFIG_TEMPLATE.name:
                 key = (get_str(document, "metadata", "namespace"), get_str(document, "metadata", "name"))
-                configs[key] = get_dict(document, *_MACHINE_SPEC)
+                configs[key] = get_dict(document, *MACHINE_SPEC_PATH)
             else:
                 manifests.append(document)
 
@@ -149,42 +165,33 @@ def _parse_pools(texts: Iterable[str | None]) -> dict[str, _ExportedPool]:
     for manifest in manifests:
         kind, namespace = get_str(manifest, "kind"), get_str(manifest, "metadata", "namespace")
         if kind == MACHINE_DEPLOYMENT.name:
-            config_name = get_str(manifest, *_MACHINE_SPEC, "bootstrap", "configRef", "name")
-            pool = _parse_workers(manifest, config_name, configs.get((namespace, config_name), {}))
+            config_name = get_str(manifest, *BOOTSTRAP.path, "name")
+            pool = _parse_workers(manifest, configs.get((namespace, config_name), {}))
         else:
             pool = _parse_control_plane(manifest)
         pools[f"{kind} {namespace}/{get_str(manifest, 'metadata', 'name')}"] = pool
     return pools
 
 
-def _parse_workers(manifest: Manifest, config_name: str, config: Manifest) -> _ExportedPool:
-    machine_fields = {
-        "version": get_str(manifest, *_MACHINE_SPEC, "version"),
-        "machineTemplate": _format_reference(get_dict(manifest, *_MACHINE_SPEC, "infrastructureRef")),
-        "failureDomain": get_str(manifest, *_MACHINE_SPEC, "failureDomain"),
-    }
+def _parse_workers(manifest: Manifest, config: Manifest) -> _ExportedPool:
     version = get_str(manifest, "apiVersion").rpartition("/")[2]
     return _ExportedPool(
         replicas=get_replicas(manifest, "spec", "replicas"),
         strategy=get_dict(manifest, *deployment_strategy_path(version)),
         is_paused=_is_paused(manifest),
-        machine_fields=machine_fields,
-        config_name=config_name,
+        machine_fields=_read_fields(manifest, DEPLOYMENT_REPLACING_FIELDS),
         config=config,
     )
 
 
 def _parse_control_plane(manifest: Manifest) -> _ExportedPool:
     # The two Talos providers keep the reference at different paths.
-    template = get_dict(manifest, *TALOS.infrastructure_path)
-    template = template or get_dict(manifest, *TALOS_COMMUNITY.infrastructure_path)
-    machine_fields = {"version": get_str(manifest, *TALOS.version_path), "machineTemplate": _format_reference(template)}
+    adapter = TALOS if get_dict(manifest, *TALOS.infrastructure_path) else TALOS_COMMUNITY
     return _ExportedPool(
         replicas=get_replicas(manifest, "spec", "replicas"),
         strategy=get_dict(manifest, *TALOS.strategy_path),
         is_paused=_is_paused(manifest),
-        machine_fields=machine_fields,
-        config_name="",
+        machine_fields=_read_fields(manifest, adapter.replacing_fields),
         config=get_dict(manifest, *TALOS.config_path),
     )
 
@@ -193,5 +200,8 @@ def _is_paused(manifest: Manifest) -> bool:
     return get_bool(manifest, "spec", "paused") or get_annotation(manifest, PAUSED_ANNOTATION) is not None
 
 
-def _format_reference(reference: Manifest) -> str:
-    return f"{get_str(reference, 'kind')}/{get_str(reference, 'name')}"
+def _read_fields(manifest: Manifest, fields: Iterable[ReplacingField]) -> dict[str, str | Reference]:
+    return {
+        field.name: parse_reference(manifest, *field.path) if field.is_reference else get_str(manifest, *field.path)
+        for field in fields
+    }

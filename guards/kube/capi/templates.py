@@ -7,6 +7,7 @@ treats two references as equal if their group, kind and name match.
 
 from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
 
 from guards.kube.capi.fingerprints import hash_json
 from guards.kube.fields import get_annotation, get_field, get_str
@@ -19,11 +20,29 @@ _CLONED_FROM_KIND = "cluster.x-k8s.io/cloned-from-groupkind"
 MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
 
+class ReplacingField(NamedTuple):
+    """A field of a pool whose change replaces all of its machines."""
+
+    name: str  # for messages
+    path: tuple[str, ...]
+    is_reference: bool = False
+
+
+VERSION = ReplacingField("version", (*MACHINE_SPEC_PATH, "version"))
+BOOTSTRAP = ReplacingField("bootstrap", (*MACHINE_SPEC_PATH, "bootstrap", "configRef"), is_reference=True)
+INFRASTRUCTURE = ReplacingField("machineTemplate", (*MACHINE_SPEC_PATH, "infrastructureRef"), is_reference=True)
+DATA_SECRET = ReplacingField("dataSecretName", (*MACHINE_SPEC_PATH, "bootstrap", "dataSecretName"))
+FAILURE_DOMAIN = ReplacingField("failureDomain", (*MACHINE_SPEC_PATH, "failureDomain"))
+
+DEPLOYMENT_REPLACING_FIELDS = (VERSION, BOOTSTRAP, INFRASTRUCTURE, DATA_SECRET, FAILURE_DOMAIN)
+"""Those of a MachineDeployment. A control plane's are `Adapter.replacing_fields`."""
+
+
 @dataclass(frozen=True, slots=True)
 class MachineTemplate:
-    """The fields of a MachineDeployment's or MachineSet's machine template whose change triggers a rollout.
+    """The values of `DEPLOYMENT_REPLACING_FIELDS` in a MachineDeployment or a MachineSet.
 
-    All others (labels, drain timeouts, minReadySeconds, readinessGates, taints …) are updated in place.
+    All other fields (labels, drain timeouts, minReadySeconds, readinessGates, taints …) are updated in place.
     """
 
     version: str
@@ -36,19 +55,18 @@ class MachineTemplate:
 def parse_machine_template(owner: Object) -> MachineTemplate:
     """Return the machine template of `owner`, a MachineDeployment or MachineSet."""
     return MachineTemplate(
-        version=get_str(owner, *MACHINE_SPEC_PATH, "version"),
-        bootstrap_ref=parse_reference(owner, *MACHINE_SPEC_PATH, "bootstrap", "configRef"),
+        version=get_str(owner, *VERSION.path),
+        bootstrap_ref=parse_reference(owner, *BOOTSTRAP.path),
         data_secret_name=_read_data_secret_name(owner),
-        infrastructure_ref=parse_reference(owner, *MACHINE_SPEC_PATH, "infrastructureRef"),
-        failure_domain=get_str(owner, *MACHINE_SPEC_PATH, "failureDomain"),
+        infrastructure_ref=parse_reference(owner, *INFRASTRUCTURE.path),
+        failure_domain=get_str(owner, *FAILURE_DOMAIN.path),
     )
 
 
 def _read_data_secret_name(owner: Object) -> str | None:
-    path = (*MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
-    if get_field(owner, *path) is None:
+    if get_field(owner, *DATA_SECRET.path) is None:
         return None
-    return get_str(owner, *path)
+    return get_str(owner, *DATA_SECRET.path)
 
 
 def template_fingerprint(template: MachineTemplate, rollout_after: datetime | None) -> str:

@@ -95,6 +95,16 @@ def test_renamed_pool_is_reported_as_removed(tmp_path):
             "      failureDomain: a\n      version:",
             [f"{REPLACES} {WORKERS}: failureDomain a → absent"],
         ),
+        (
+            "        configRef:",
+            "        dataSecretName: a\n        configRef:",
+            [f"{REPLACES} {WORKERS}: dataSecretName a → absent"],
+        ),
+        (
+            "apiGroup: bootstrap.",
+            "apiGroup: other.",
+            [f"{REPLACES} {WORKERS}: the API group of bootstrap other.cluster.x-k8s.io → bootstrap.cluster.x-k8s.io"],
+        ),
         ("maxSurge: 0", "maxSurge: 1", [f"warning: this export resets the strategy of {WORKERS}, {CP}: {GATE_FIRST}"]),
         (
             "  replicas: 4",

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.rows import deployment_strategy_path, rollout_after_path
+from guards.kube.capi.templates import DATA_SECRET, DEPLOYMENT_REPLACING_FIELDS, VERSION
 from guards.shared.naming import PAUSED_ANNOTATION, REMEDIATE_MACHINE
 from workflows.gitops.edits import kubeadm
 from workflows.gitops.edits.kubeadm import KubeadmConfigSpec
@@ -32,8 +33,6 @@ from workflows.gitops.objects import Object
 _MAX_QUOTED_CHARS = 40  # of a `rollout.after`: a timestamp fits, but the field may hold any text
 _IMMEDIATE_ROLLOUT_WINDOW = timedelta(days=1)
 """A `rollout.after` within this distance of the present is taken to mean "replace all machines now"."""
-
-_MACHINE_SPEC_PATH = ("spec", "template", "spec")
 
 
 class Effect(Enum):
@@ -191,32 +190,21 @@ def pool_version(pool: Object) -> str:
 
 
 def _version_path(pool: Object) -> tuple[str, ...]:
-    if pool.control_plane_adapter:
-        return pool.control_plane_adapter.version_path
-    return (*_MACHINE_SPEC_PATH, "version")
+    return pool.control_plane_adapter.version_path if pool.control_plane_adapter else VERSION.path
 
 
 def _compared_fields(pool: Object) -> Iterator[_Field]:
     """Yield the fields outside the bootstrap configuration that a controller compares with its machines."""
-    yield _Field(_version_path(pool), pool_version(pool))
-
-    if pool.control_plane_adapter:  # a control plane
-        yield from _reference_fields(pool, pool.control_plane_adapter.infrastructure_path)
-    else:
-        yield from _deployment_fields(pool)
-
-
-def _deployment_fields(pool: Object) -> Iterator[_Field]:
-    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "bootstrap", "configRef"))
-    yield from _reference_fields(pool, (*_MACHINE_SPEC_PATH, "infrastructureRef"))
-
-    secret_path = (*_MACHINE_SPEC_PATH, "bootstrap", "dataSecretName")
-    if pool.root.at(*secret_path):  # this field is a pointer in Go, so an empty name differs from an absent one
-        yield _Field(secret_path, pool.root.text(*secret_path) or '""')
-    else:
-        yield _Field(secret_path, "")
-    domain_path = (*_MACHINE_SPEC_PATH, "failureDomain")
-    yield _Field(domain_path, pool.root.text(*domain_path))
+    adapter = pool.control_plane_adapter
+    for field in adapter.replacing_fields if adapter else DEPLOYMENT_REPLACING_FIELDS:
+        if field.is_reference:
+            yield from _reference_fields(pool, field.path)
+        elif field.name == VERSION.name:
+            yield _Field(field.path, pool_version(pool))
+        elif field == DATA_SECRET and pool.root.at(*field.path):  # a pointer in Go: empty differs from absent
+            yield _Field(field.path, pool.root.text(*field.path) or '""')
+        else:
+            yield _Field(field.path, pool.root.text(*field.path))
 
 
 def _reference_fields(pool: Object, path: tuple[str, ...]) -> Iterator[_Field]:

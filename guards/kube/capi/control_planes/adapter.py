@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 from guards.kube.access import TALOS_CONFIG, Kind, pluralize_kind
 from guards.kube.capi.conditions import MISSING_CONDITION, Condition
 from guards.kube.capi.fingerprints import Fingerprints
+from guards.kube.capi.templates import INFRASTRUCTURE, VERSION, ReplacingField
 from guards.kube.ports import Object
 from guards.shared.values import MachineDeletion, Reference
 from guards.shared.versions import Version
@@ -170,6 +171,11 @@ class Adapter(ABC):
         if self.compares_origins:
             return (self.kind, self.bootstrap)
         return (self.kind,)
+
+    @property
+    def replacing_fields(self) -> tuple[ReplacingField, ...]:
+        """The fields whose change replaces the machines, apart from the configuration at `config_path`."""
+        return VERSION._replace(path=self.version_path), INFRASTRUCTURE._replace(path=self.infrastructure_path)
 
     @property
     def uses_talos(self) -> bool:
