@@ -37,7 +37,7 @@ def load_committed_configs(config_file: Path, root: Path, commits: list[str]) ->
 
 def _commits_with_pool(commits: list[str], file: Path, pool: str) -> Iterator[str]:
     """Yield the newest commits, back to the one that has given the pool its present content."""
-    with suppress(OSError, UnicodeError, yaml.YAMLError, KeyError, TypeError):
+    with suppress(OSError, yaml.YAMLError, KeyError, TypeError):
         on_disk = _pool_and_checksum(read_text(file), pool)
         for commit in commits:
             if _pool_and_checksum(_read_committed(commit, file.parent, file), pool) != on_disk:

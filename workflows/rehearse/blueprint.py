@@ -369,9 +369,8 @@ def read_snapshot(path: Path) -> Blueprint:
     """Raises BadSnapshot."""
     try:
         documents = parse(read_text(path), str(path))
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-        raise BadSnapshot(f"{path}: cannot be read ({reason})") from error
+    except OSError as error:
+        raise BadSnapshot(f"{path}: cannot be read ({error.strerror})") from error
     except InvalidYaml as error:
         raise BadSnapshot(f"{path}:{error.place.line}: not YAML: {error}") from error
     except InputLimitExceeded as error:

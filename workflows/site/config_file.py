@@ -35,9 +35,8 @@ def read_document(path: Path, read_file: ReadFile) -> YamlNode:
     """Return the file's only YAML document, in which each value knows its line. Raises SiteError."""
     try:
         documents = parse(read_file(path), str(path))
-    except (OSError, UnicodeDecodeError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-        raise SiteError(f"{path}: cannot be read ({reason})") from error
+    except OSError as error:
+        raise SiteError(f"{path}: cannot be read ({error.strerror})") from error
     except InvalidYaml as error:
         raise located_error(f"{path}:{error.place.line}: not YAML: {error}", error.place) from error
     except InputLimitExceeded as error:

@@ -80,9 +80,8 @@ class PatchReader:
             self._report(error.place, f"the patch is not YAML: {error}")
         except InputLimitExceeded as error:
             self._report(error.place, f"the patch is {error}")
-        except (OSError, UnicodeDecodeError) as error:
-            reason = error.strerror if isinstance(error, OSError) else "not UTF-8 text"
-            self._report(entry.place, f"{self._folder / entry.text('file')} cannot be read ({reason})")
+        except OSError as error:
+            self._report(entry.place, f"{self._folder / entry.text('file')} cannot be read ({error.strerror})")
         else:
             if not source.documents or source.documents[0].value == []:
                 self._report(entry.place, "the patch is empty")
@@ -99,7 +98,7 @@ class PatchReader:
 
 
 def _read_patch(entry: YamlNode, folder: Path, read_file: ReadFile) -> PatchSource:
-    """Read one entry. Raises InvalidYaml or InputLimitExceeded, and for a file also OSError or UnicodeDecodeError."""
+    """Read one entry. Raises InvalidYaml or InputLimitExceeded, and for a file also OSError."""
     keys = entry.entries()
     keep_bom = keys[KEEP_BOM_KEY].value if KEEP_BOM_KEY in keys else False
     is_file_reference = keys.keys() - {KEEP_BOM_KEY} == {"file"} and isinstance(keep_bom, bool)

@@ -234,7 +234,7 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
                 init_command += f" --site {shlex.quote(str(path))}"
             message = f"{error}. Next: {init_command}, or pass another file with --site FILE"
             raise CommandError(Exit.USAGE, message) from error
-        if isinstance(error.__cause__, OSError | UnicodeDecodeError):
+        if isinstance(error.__cause__, OSError):
             raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
         raise CommandError(Exit.USAGE, str(error)) from error
 

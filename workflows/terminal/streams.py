@@ -1,4 +1,8 @@
-"""Wrappers for stdout and stderr that detect failed writes, such as a full disk or a closed pipe."""
+"""Wrappers for stdout and stderr that detect failed writes, such as a full disk or a closed pipe.
+
+Typer and Rich would exit with 1 at a closed pipe, which says that a rollout has failed, and they let a full disk raise.
+The default action of SIGPIPE would also end the program when a server closes a connection.
+"""
 
 import io
 import os

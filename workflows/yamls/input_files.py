@@ -1,6 +1,8 @@
 """Read rollout.yaml and patch files within the documented size limits. Byte order marks and CRLF are accepted."""
 
-import codecs
+import errno
+import io
+import json
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -28,11 +30,14 @@ class InputLimitExceeded(Exception):
 
 
 def read_text(path: Path) -> str:
-    """Return the text with LF line endings. A UTF-8 byte order mark is kept. Raises OSError, UnicodeDecodeError."""
+    """Return the text with LF line endings. Raises OSError, also if the file is not text."""
     data = read_limited(path, _MAX_BYTES)
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # what `>` writes in Windows PowerShell
-    text = data.decode("utf-16" if is_utf16 else "utf-8")
-    return re.sub(r"\r\n?", "\n", text)
+    # YAML and JSON share their encodings. A UTF-8 byte order mark stays in the text, because a patch may keep it.
+    encoding = json.detect_encoding(data).removesuffix("-sig")
+    try:
+        return io.TextIOWrapper(io.BytesIO(data), encoding).read()
+    except UnicodeError as error:
+        raise OSError(errno.EILSEQ, "not UTF-8 text") from error
 
 
 def parse(text: str, path: str, before: int = 0) -> list[YamlNode]:

@@ -43,8 +43,8 @@ def refusal(path: Path) -> str:
     return str(caught.value)
 
 
-@pytest.mark.parametrize("newline", ["\n", "\r\n"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
 def test_config_loads_identically_from_utf8_utf8_with_bom_or_utf16_and_with_lf_or_crlf(
     encoding: str, newline: str, plain: Site, tmp_path: Path
 ) -> None:

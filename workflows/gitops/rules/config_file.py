@@ -11,6 +11,7 @@ typo.
 """
 
 import errno
+import io
 import os
 import re
 from collections.abc import Iterable, Iterator
@@ -90,7 +91,7 @@ def _read_file(tree: Tree, path: Path) -> str:
     text = tree.document_cache.file_reader.read_text(str(path))
     if text is None:
         raise FileNotFoundError(errno.ENOENT, "not a file of this tree")
-    return re.sub(r"\r\n?", "\n", text)  # as `export` reads it, because a patch file is exported as text
+    return io.StringIO(text, newline=None).read()  # as `export` reads it, because a patch file is exported as text
 
 
 def load_config(tree: Tree, path: str) -> Site | None:
