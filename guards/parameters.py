@@ -9,19 +9,20 @@ Cluster API needs a permit from the run to remove a machine. Otherwise the run o
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Annotated, Literal
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator
+from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationInfo, field_validator
 from pydantic.alias_generators import to_camel
 
-from guards.shared.check_specs import decode_checks
+from guards.shared.argo.hooks import HooksByPool, parse_hooks
+from guards.shared.canary import CanaryByPool, parse_canary
+from guards.shared.check_specs import Check, decode_checks
 from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.parameter_specs import (
-    CanaryText,
     Count,
     Duration,
-    HooksText,
     MachineNames,
     Name,
     OptionalName,
@@ -31,14 +32,14 @@ from guards.shared.parameter_specs import (
     Texts,
     Waivers,
     parameter_specs,
-    parses_with,
+    parsed_by,
     template_field,
     text_field,
 )
-from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, parse_probes
+from guards.shared.preconditions import EnabledPreconditions, parse_preconditions
 from guards.shared.runs import RunKind
-from guards.shared.storage import parse_storage, parse_volumes
-from guards.shared.windows import parse_windows
+from guards.shared.storage import StorageEntry, VolumeDeclaration, parse_storage, parse_volumes
+from guards.shared.windows import Schedule, parse_windows
 
 CONTRACT = "4"
 """Version of the contract between WorkflowTemplate and image: parameters and their meaning, verbs, output files.
@@ -124,43 +125,37 @@ def _validate_generation(text: str) -> str:
     return text
 
 
-def _parse_condition_types(value: object) -> object:
-    """Parse and validate comma-separated condition types. Empty text yields none.
+@dataclass(frozen=True, slots=True)
+class RequiredCondition:
+    """One entry of `requiredConditions`: a type of Machine condition, and the machines that must meet it."""
+
+    type: str
+    scope: Scope = Scope.ALL
+
+    def __str__(self) -> str:
+        return self.type if self.scope is Scope.ALL else f"{self.scope}:{self.type}"
+
+
+def parse_required_conditions(text: str) -> tuple[RequiredCondition, ...]:
+    """Parse comma-separated entries of the form `TYPE` or `SCOPE:TYPE`. Empty text yields none.
 
     Spaces and duplicates are ignored, but an empty entry between commas is an error.
     """
-    entries = value
-    if isinstance(value, str):
-        if not value.strip():
-            return ()
-        entries = tuple(dict.fromkeys(entry.strip() for entry in value.split(",")))
-    if isinstance(entries, tuple) and not all(_is_valid_condition_entry(str(entry)) for entry in entries):
-        raise ValueError(
-            f"{value!r} is not a list of condition types (as StorageSettled,example.com/Quiet); "
-            "each may have the prefix workers: or control-plane:"
-        )
-    return entries
+    conditions = []
+    for entry in text.split(",") if text.strip() else ():
+        scope, colon, condition_type = entry.strip().rpartition(":")
+        if (colon and scope not in SCOPES) or not _CONDITION_TYPE.fullmatch(condition_type):
+            raise ValueError(
+                f"{text!r} is not a list of condition types (as StorageSettled,example.com/Quiet); "
+                "each may have the prefix workers: or control-plane:"
+            )
+        conditions.append(RequiredCondition(condition_type, Scope(scope or Scope.ALL)))
+    return tuple(dict.fromkeys(conditions))
 
 
-def _is_valid_condition_entry(entry: str) -> bool:
-    """Return whether the entry has the form `TYPE` or `SCOPE:TYPE`."""
-    scope, colon, condition_type = entry.rpartition(":")
-    if colon and scope not in SCOPES:
-        return False
-    return bool(_CONDITION_TYPE.fullmatch(condition_type))
-
-
-def required_condition_types(entries: tuple[str, ...], scope: Role) -> tuple[str, ...]:
+def required_condition_types(conditions: Iterable[RequiredCondition], scope: Role) -> tuple[str, ...]:
     """Return the condition types that `requiredConditions` asks of the machines of one scope."""
-    condition_types: list[str] = []
-    for entry in entries:
-        scope_prefix, _, condition_type = entry.rpartition(":")  # "workers:StorageSettled", or "StorageSettled"
-        if scope_prefix in ("", scope) and condition_type not in condition_types:
-            condition_types.append(condition_type)
-    return tuple(condition_types)
-
-
-ConditionTypes = Annotated[tuple[str, ...], BeforeValidator(_parse_condition_types)]
+    return tuple(dict.fromkeys(each.type for each in conditions if each.scope in (Scope.ALL, scope)))
 
 
 class Parameters(BaseModel):
@@ -168,6 +163,9 @@ class Parameters(BaseModel):
 
     Fields accept their Python name (`cluster_name`) or workflow name (`clusterName`), and values in workflow syntax
     such as "30s". An invalid value raises `pydantic.ValidationError`.
+
+    Each value is parsed here, once, so that no rule sees JSON or a list as text. `model_copy` does not parse: give it
+    values of the fields' types.
     """
 
     model_config = ConfigDict(
@@ -219,7 +217,7 @@ class Parameters(BaseModel):
         "30m",
         description="Time without progress after which a machine is stuck. Bare metal can take 20-30 min to boot.",
     )
-    required_conditions: ConditionTypes = text_field(
+    required_conditions: Annotated[tuple[RequiredCondition, ...], parsed_by(parse_required_conditions)] = text_field(
         "",
         description="Comma-separated Machine conditions that must be True for a machine to be available. "
         "The prefix workers: or control-plane: limits one to that scope.",
@@ -262,7 +260,7 @@ class Parameters(BaseModel):
     )
     notify: Notify = template_field(Notify.NOBODY, description="Notification receiver type.")
     notify_secret: OptionalName = template_field("", description="Secret that holds the receiver's URL.")
-    windows: Annotated[str, parses_with(parse_windows)] = template_field(
+    windows: Annotated[Schedule, parsed_by(parse_windows)] = template_field(
         "", description="Maintenance windows. A run grants permits only inside them."
     )
     enforce: Switch = template_field("false", description="Grant permits for the Cluster's admission gate.")
@@ -278,19 +276,25 @@ class Parameters(BaseModel):
     exempt: Texts = template_field(
         "", description="Comma-separated pools that are not gated: control-plane, or workers/NAME."
     )
-    canary: CanaryText = template_field("", description="Soak times and approval stops, as JSON by pool.")
-    checks: Annotated[str, parses_with(decode_checks)] = template_field("", description="Health checks, as JSON.")
-    hooks: HooksText = template_field("", description="The names of hooks, as JSON by pool and phase.")
-    storage: Annotated[str, parses_with(parse_storage)] = template_field(
+    canary: Annotated[CanaryByPool, parsed_by(parse_canary)] = template_field(
+        "", description="Soak times and approval stops, as JSON by pool."
+    )
+    checks: Annotated[tuple[Check, ...], parsed_by(decode_checks)] = template_field(
+        "", description="Health checks, as JSON."
+    )
+    hooks: Annotated[HooksByPool, parsed_by(parse_hooks)] = template_field(
+        "", description="The names of hooks, as JSON by pool and phase."
+    )
+    storage: Annotated[tuple[StorageEntry, ...], parsed_by(parse_storage)] = template_field(
         "", description="The storage systems, as JSON."
     )
-    volumes: Annotated[str, parses_with(parse_volumes)] = template_field(
+    volumes: Annotated[tuple[VolumeDeclaration, ...], parsed_by(parse_volumes)] = template_field(
         "", description="What protects the other volumes, as JSON."
     )
     all_volumes: Switch = template_field(
         "false", description="The probe `localVolumes` also holds a run for unknown drivers."
     )
-    preconditions: Annotated[str, parses_with(parse_probes)] = template_field(
+    preconditions: Annotated[EnabledPreconditions, parsed_by(parse_preconditions)] = template_field(
         "", description="Comma-separated probes to run before a permit."
     )
     reboot_freed: Switch = template_field(
@@ -335,13 +339,12 @@ class Parameters(BaseModel):
     @property
     def compares_workloads(self) -> bool:
         """Whether `preconditions.workloads` is on, and not waived as a whole."""
-        is_enabled = self.enforce and WORKLOADS_ENTRY in self.preconditions.split(",")
-        return is_enabled and "workload" not in self.waive
+        return self.enforce and self.preconditions.workloads and "workload" not in self.waive
 
     @property
     def tests_nodes(self) -> bool:
         """Whether `preconditions.nodeTest` is on. Its results are a part of the comparison of workloads."""
-        return self.compares_workloads and NODE_TEST_ENTRY in self.preconditions.split(",")
+        return self.compares_workloads and self.preconditions.node_test
 
     def covers(self, scope: Scope) -> bool:
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""

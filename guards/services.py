@@ -18,7 +18,7 @@ from guards.parameters import SCOPES, Notify, Parameters, Scope
 from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.argo.step_names import WAIT_STEP
-from guards.shared.check_specs import SECRETS_FOLDER, decode_checks
+from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment
@@ -128,7 +128,7 @@ def _check_monitor(parameters: Parameters, client: Client) -> "CheckMonitor":
 
     cluster = parameters.cluster_namespace, parameters.cluster_name
     secrets = mounted_secret_reader(Path(SECRETS_FOLDER))
-    checks = decode_checks(parameters.checks)
+    checks = parameters.checks
     evaluators = {check: Evaluator(check, *cluster, client.connection, secrets) for check in checks}
     return CheckMonitor(evaluators, clock=client, on_change=client.wake)
 

@@ -11,7 +11,7 @@ from pydantic.alias_generators import to_camel
 
 from guards.parameters import CONTRACT, Scope
 from guards.shared.argo.stages import Stage
-from guards.shared.argo.trials import parse_trials
+from guards.shared.argo.trials import Trial, parse_trials
 from guards.shared.parameter_specs import (
     Count,
     Name,
@@ -20,7 +20,7 @@ from guards.shared.parameter_specs import (
     Switch,
     Texts,
     parameter_specs,
-    parses_with,
+    parsed_by,
     text_field,
 )
 
@@ -108,7 +108,7 @@ class VerdictParameters(BaseModel):
     cluster_name: Name
     cluster_namespace: Name
     call: str = Field(description="The trials to wait for, with their values.")
-    trials: Annotated[str, parses_with(parse_trials)] = Field(
+    trials: Annotated[tuple[Trial, ...], parsed_by(parse_trials)] = Field(
         description="All trials of the WorkflowTemplate, as JSON."
     )
     drill: Switch = Field(description="Whether the Workflow is a drill, not a run.")

@@ -10,7 +10,7 @@ from guards.flags import read_parameters
 from guards.kube.capi.control_planes import registry
 from guards.parameters import Parameters, Scope
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
-from guards.shared.preconditions import Probe, is_waived, parse_probes
+from guards.shared.preconditions import Probe, is_waived
 from workflows.site import Cluster, Site
 from workflows.site.storage_levels import cluster_storage_entries
 
@@ -42,7 +42,7 @@ def find_disabled_safeguards(
 def _disabled_preconditions(parameters: Parameters, *, can_check_hosts: bool) -> list[str]:
     """Return the keys of the preconditions that are off, or only `preconditions` if all of them are."""
     # The storage probe has no key under `preconditions`.
-    enabled = parse_probes(parameters.preconditions).keys() - {Probe.STORAGE}
+    enabled = parameters.preconditions.probes.keys() - {Probe.STORAGE}
     if not enabled and not parameters.compares_workloads:
         return ["preconditions"]
 

@@ -19,7 +19,6 @@ from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy
-from guards.shared.storage import parse_storage
 from guards.shared.stored import stored_as
 
 _MAX_HOLD_AFTER_HOOKS = timedelta(minutes=10)
@@ -176,7 +175,7 @@ class RoundsStatus:
 
 def bytes_per_machine(parameters: Parameters, pool_key: str) -> int:
     """Estimate what the round of one machine of this pool adds to the Workflow."""
-    storage_steps = {entry.name for entry in parse_storage(parameters.storage)}
+    storage_steps = {entry.name for entry in parameters.storage}
     size = _BYTES_PER_ROUND
     for phase, overhead in _BYTES_PER_PHASE.items():
         names = select_hook_names(parameters.hooks, phase, [pool_key])

@@ -44,10 +44,9 @@ from guards.probes.prober import Prober
 from guards.runner.notifier import Receiver
 from guards.shared.argo.hooks import CALL_PARAMETER
 from guards.shared.argo.trials import ROWS_OUTPUT
-from guards.shared.check_specs import decode_checks
 from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.sentences import format_with_remedies
-from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, parse_probes
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.workloads.monitor import make_session_factory
 from guards.workloads.reader import require_access
@@ -114,7 +113,7 @@ class Drill:
         if not parameters.enforce:
             return
 
-        probes = parse_probes(parameters.preconditions)
+        probes = parameters.preconditions.probes
         prober = Prober(self.cluster, parameters, probes, self.tools, evaluates_all_pools=True, reads_configs=False)
         snapshot = prober.with_results(snapshot)
         for probe, outcomes in snapshot.probe_results.outcomes_by_probe.items():
@@ -222,7 +221,7 @@ def build_evaluators(
         evaluators["heartbeats"] = lambda: _check_heartbeat_access(parameters, secrets)
     if parameters.compares_workloads:
         evaluators["precondition workloads"] = lambda: _check_workload_access(parameters, secrets)
-    for check in decode_checks(parameters.checks):
+    for check in parameters.checks:
         evaluators[f"check {check}"] = Evaluator(check, namespace, name, management, secrets)
     return evaluators
 

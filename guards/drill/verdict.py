@@ -37,7 +37,6 @@ from guards.shared.argo.trials import (
     TRY_TEMPLATE,
     Trial,
     TrialMethod,
-    parse_trials,
 )
 from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.log_tail import flatten_hook_message
@@ -130,7 +129,7 @@ def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
 
 def _build_trial_rows(nodes: list[Object], parameters: VerdictParameters, now: datetime) -> list[DrillRow] | None:
     """Return a row for each trial in the call, or None while one is undecided."""
-    trials_by_name = {trial.name: trial for trial in parse_trials(parameters.trials)}
+    trials_by_name = {trial.name: trial for trial in parameters.trials}
     hook_names = hook_names_in_call(parameters.call)
     pods_by_template = _latest_pod_by_template(nodes)
 

@@ -20,7 +20,7 @@ from guards.kube.api.endpoint import Connection
 from guards.kube.ports import Clock, ManagementCluster
 from guards.library.results import GuardError
 from guards.parameters import Parameters
-from guards.shared.check_specs import SECRETS_FOLDER, Check, ObjectCheck, decode_checks
+from guards.shared.check_specs import SECRETS_FOLDER, Check, ObjectCheck
 from guards.shared.naming import GUARDS_ACCOUNT
 
 _MOUNT_ADVICE = "Next: build the step with @script(**workflows.guard_settings(site)), from today's rollout.yaml"
@@ -36,7 +36,7 @@ class CheckReader:
         self._is_in_pod = connection.context == IN_CLUSTER
         secrets: SecretReader = _read_mounted_secret if self._is_in_pod else make_secret_reader(api, run_namespace)
         cluster = parameters.cluster_namespace, parameters.cluster_name
-        checks = decode_checks(parameters.checks)
+        checks = parameters.checks
         self._evaluators = {check: Evaluator(check, *cluster, connection, secrets) for check in checks}
         self._monitor = CheckMonitor({check: partial(self._evaluate, check) for check in checks}, clock)
         self._denials: dict[Check, str] = {}

@@ -29,10 +29,10 @@ from guards.library.results import GuardError, Result, to_public_result
 from guards.library.sources import Recording
 from guards.parameters import Parameters, format_parameters
 from guards.probes.prober import Prober
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.shared.durations import format_duration, parse_duration
 from guards.shared.messages.text import short_repr
-from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe, parse_probes
+from guards.shared.preconditions import NODE_TEST_ENTRY, WORKLOADS_ENTRY, Probe
 
 if TYPE_CHECKING:
     from guards.library.checks import CheckReader
@@ -57,7 +57,7 @@ def preflight(cluster: Cluster, parameters: RunParameters | None = None) -> Resu
         poll = reader.poll()
         lease_state, why_locked = reader.lease.read_without_acquiring()
     result = moment.preflight_now(poll, lease_state, why_locked)
-    return to_public_result(result, _list_run_only_checks(poll.parameters, decode_checks(poll.parameters.checks)))
+    return to_public_result(result, _list_run_only_checks(poll.parameters, poll.parameters.checks))
 
 
 def within_budget(
@@ -149,7 +149,7 @@ def _open_reader(cluster: Cluster, run_parameters: RunParameters | None) -> Iter
         parameters = read_parameters(cluster._run_parameters | overrides)
         # The other probes need access that only a run has. The result lists them as not checked.
         prober = None
-        if parameters.enforce and Probe.REFERENCES in parse_probes(parameters.preconditions):
+        if parameters.enforce and Probe.REFERENCES in parameters.preconditions.probes:
             prober = Prober(api, parameters, [Probe.REFERENCES])
         yield _Reader(api, build_observer(api, clock, parameters), LeaseLock(api, clock, parameters), prober, clock)
 
@@ -168,7 +168,7 @@ def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) ->
 def _open_checks(cluster: Cluster, reader: _Reader) -> "CheckReader | None":
     """Return the reader of the cluster's checks, or None if it has none. Raise GuardError if it is not live."""
     parameters = reader.observer.parameters
-    checks = decode_checks(parameters.checks)
+    checks = parameters.checks
     if not checks:
         if cluster._live and not parameters.enforce:
             require_no_gate(reader.api, parameters, cluster._live.run_namespace)
@@ -237,7 +237,7 @@ def _list_run_only_checks(parameters: Parameters, checks: Iterable[Check]) -> tu
     if not parameters.enforce:
         return ()
     check_names = dict.fromkeys(f"check {check.name}" for check in checks)  # without duplicates
-    enabled_probes = parse_probes(parameters.preconditions)
+    enabled_probes = parameters.preconditions.probes
     probes = [f"precondition {probe}" for probe in enabled_probes if probe is not Probe.REFERENCES]
     if parameters.compares_workloads:
         probes.append(f"precondition {WORKLOADS_ENTRY}")

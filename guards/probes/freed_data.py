@@ -14,7 +14,6 @@ from guards.probes.context import ProbeContext
 from guards.probes.workload_reads import FailedRead, failed_read_remedies, read_workload_cluster
 from guards.shared.messages.remedies import in_workload_cluster
 from guards.shared.messages.text import printable
-from guards.shared.storage import parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import HostWipe, find_wipe_losses
 
@@ -31,7 +30,7 @@ def find_storage_risks(context: ProbeContext, poll: Poll, host: FreedHost) -> tu
     wipe = HostWipe(host.node_name, leaving_nodes(poll), departed_at or host.stage_since)
 
     risks = []
-    for entry in parse_storage(poll.parameters.storage):
+    for entry in poll.parameters.storage:
         last_copies = read_workload_cluster(context, KUBECONFIGS_SECRET, partial(find_wipe_losses, wipe, entry))
         if isinstance(last_copies, FailedRead):
             cause = f"the volumes of {entry.kind} cannot be read: {printable(last_copies.cause, _MAX_CAUSE_CHARS)}"

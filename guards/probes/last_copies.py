@@ -21,7 +21,6 @@ from guards.probes.node_holds import (
 )
 from guards.probes.workload_reads import FailedRead, read_workload_cluster
 from guards.shared.messages.remedies import Remedy
-from guards.shared.storage import parse_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.contradictions import Contradiction, find_contradictions
 from guards.storage.copies import NodeHold, StorageReport, copies_of
@@ -47,7 +46,7 @@ def check_last_copies(context: ProbeContext, pool: Pool) -> Iterator[Preconditio
 
 def read_storage_reports(context: ProbeContext) -> list[StorageReport] | FailedRead:
     """Return what each storage system knows about its copies, or why that cannot be read."""
-    entries = parse_storage(context.parameters.storage)
+    entries = context.parameters.storage
     if not entries:
         return []
     return read_workload_cluster(
@@ -57,7 +56,7 @@ def read_storage_reports(context: ProbeContext) -> list[StorageReport] | FailedR
 
 def _nodes_by_contradiction(context: ProbeContext, reports: list[StorageReport]) -> _NodesByContradiction:
     """Return each mismatch between a `storage` entry and how machines are removed, with the Nodes that it affects."""
-    entries = parse_storage(context.parameters.storage)
+    entries = context.parameters.storage
 
     affected_nodes: dict[Contradiction, set[str]] = {}
     for entry, report in zip(entries, reports, strict=True):

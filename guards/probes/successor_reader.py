@@ -37,7 +37,7 @@ from guards.parameters import Scope
 from guards.probes.bare_metal.consumers import owner_machine_name
 from guards.probes.context import ProbeContext
 from guards.shared.located import YamlNode, to_node
-from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.preconditions import Probe
 from guards.shared.values import Reference
 from guards.shared.versions import scan_version
 
@@ -272,7 +272,7 @@ def _may_read_classes(context: ProbeContext, capabilities: Capabilities) -> bool
 
 
 def _has_probe(context: ProbeContext, probe: Probe) -> bool:
-    return probe in parse_probes(context.parameters.preconditions)
+    return probe in context.parameters.preconditions.probes
 
 
 def _candidate_servers(context: ProbeContext, pool: Pool, template: ConfigObject) -> Iterator[ConfigObject]:

@@ -4,8 +4,7 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
-from functools import lru_cache
-from typing import Any, get_type_hints
+from typing import Any, get_origin, get_type_hints
 
 SECRETS_FOLDER = "/var/run/capi-rollout/checks"
 """The folder in which the Secrets of health checks are mounted: one subfolder per Secret, one file per key."""
@@ -70,8 +69,8 @@ class LinstorCheck:
 
     linstor_namespace: str
     secret: str  # has the workload cluster's kubeconfig
-    may_be_missing: str = ""
-    """The volumes of which LINSTOR need not report any replica with a disk, as patterns with commas between them."""
+    may_be_missing: tuple[str, ...] = ()
+    """The volumes of which LINSTOR need not report any replica with a disk, as patterns of names."""
 
 
 MISSING_VOLUME_PREFIX = "storage-setup/linstor/missing/"
@@ -112,7 +111,7 @@ def encode_checks(checks: Iterable[Check]) -> str:
     Optional fields are omitted at their defaults, so that a new field does not change manifests that were already
     generated.
     """
-    rows = [asdict(check, dict_factory=_without_defaults) for check in checks]
+    rows = [asdict(check, dict_factory=_encode_fields) for check in checks]
     return escape_substitutions(json.dumps(rows)) if rows else ""
 
 
@@ -125,12 +124,12 @@ def escape_substitutions(json_text: str) -> str:
     return re.sub(r"\{(?=\{)|\$", to_json_escape, json_text)
 
 
-def _without_defaults(pairs: list[tuple[str, object]]) -> dict[str, object]:
-    """Drop the fields that are "" or False. A zero, as in `stable_seconds`, is a real value and stays."""
-    return {name: value for name, value in pairs if value != "" and value is not False}
+def _encode_fields(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    """Join a tuple with commas, and drop what is "" or False. A zero, as in `stable_seconds`, is a real value."""
+    fields = {name: ",".join(value) if isinstance(value, tuple) else value for name, value in pairs}
+    return {name: value for name, value in fields.items() if value != "" and value is not False}
 
 
-@lru_cache(maxsize=16)
 def decode_checks(text: str) -> tuple[Check, ...]:
     """Parse the JSON that `encode_checks` produces. Raise ValueError if it is invalid."""
     try:
@@ -145,7 +144,10 @@ def _decode_source(fields: dict[str, Any]) -> ObjectCheck | PrometheusCheck | Li
     if "query" in fields:
         return PrometheusCheck(**fields)
     if "linstor_namespace" in fields:
-        return LinstorCheck(**fields)
+        patterns = fields.get("may_be_missing", "")
+        if isinstance(patterns, str):  # `_decode_check` rejects any other type
+            patterns = tuple(patterns.split(",")) if patterns else ()
+        return LinstorCheck(**{**fields, "may_be_missing": patterns})
     return ObjectCheck(**fields)
 
 
@@ -154,6 +156,6 @@ def _decode_check(source: dict[str, Any], **other_fields: Any) -> Check:
     check = Check(source=_decode_source(source), **other_fields)
     for part in (check, check.source):
         for name, expected_type in get_type_hints(type(part)).items():
-            if not isinstance(getattr(part, name), expected_type):
+            if not isinstance(getattr(part, name), tuple if get_origin(expected_type) is tuple else expected_type):
                 raise TypeError(f"{name} of check {check.name} has the wrong type")
     return check

@@ -3,8 +3,8 @@
 The field `poll_interval` is `pollInterval` in the Workflow, `--poll-interval` as a flag, and
 `CAPI_ROLLOUT_POLL_INTERVAL` in the environment.
 
-Argo passes every parameter as text, such as "30s", "true" or "a,b". The types here parse that text strictly, and also
-accept the equivalent Python value.
+Argo passes every parameter as text, such as "30s", "true" or "a,b". The types here parse that text strictly. Those
+that do not use `parsed_by` also accept the equivalent Python value.
 """
 
 import re
@@ -14,11 +14,10 @@ from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, Field
+from pydantic import AfterValidator, BaseModel, BeforeValidator, Field, GetPydanticSchema
 from pydantic.alias_generators import to_camel
+from pydantic_core import core_schema
 
-from guards.shared.argo.hooks import parse_hooks
-from guards.shared.canary import parse_canary
 from guards.shared.durations import parse_duration
 from guards.shared.preconditions import validate_waiver
 
@@ -134,14 +133,15 @@ def _split_typed_names(value: object) -> object:
     return tuple(dict.fromkeys(names))  # without duplicates, in order
 
 
-def parses_with(parse: Callable[[str], object]) -> AfterValidator:
-    """Return a validator that keeps a parameter as text, and rejects it if `parse` raises ValueError."""
+def parsed_by(parse: Callable[[str], object]) -> GetPydanticSchema:
+    """Return the annotation of a parameter that arrives as text and holds what `parse` makes of it.
 
-    def validate(text: str) -> str:
-        parse(text)
-        return text
-
-    return AfterValidator(validate)
+    `parse` raises ValueError for invalid text.
+    """
+    schema = core_schema.no_info_after_validator_function(
+        parse, core_schema.str_schema(), serialization=core_schema.simple_ser_schema("any")
+    )
+    return GetPydanticSchema(lambda _type, _handler: schema.copy())
 
 
 Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
@@ -149,8 +149,6 @@ Texts = Annotated[tuple[str, ...], BeforeValidator(_split_optional_names)]
 
 Waiver = Annotated[str, AfterValidator(validate_waiver)]
 Waivers = Annotated[tuple[Waiver, ...], BeforeValidator(_split_optional_names)]
-HooksText = Annotated[str, parses_with(parse_hooks)]
-CanaryText = Annotated[str, parses_with(parse_canary)]
 
 Name = Annotated[str, AfterValidator(_validate_name)]  # a DNS label, such as the name of a namespace
 Names = Annotated[tuple[Name, ...], BeforeValidator(_split_names)]

@@ -8,13 +8,15 @@ A *waiver* lets a rollout continue although a precondition is not met. It is wri
 """
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from fnmatch import fnmatchcase
 from itertools import chain
 
 from guards.shared import node_test
 from guards.shared.messages.rules import PRECONDITION_RULES, RuleId
+from guards.shared.values import FrozenMap
 
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(
@@ -61,17 +63,33 @@ NODE_TEST_ENTRY = "nodeTest"
 _WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
 
 
-def parse_probes(text: str) -> dict[Probe, str]:
-    """Parse `references,disruptionBudgets=SECRET` into each probe's Secret name, or "". Raises ValueError."""
+@dataclass(frozen=True, slots=True)
+class EnabledPreconditions:
+    """The run parameter `preconditions`. It is false if it enables nothing."""
+
+    probes: Mapping[Probe, str]
+    """The name of each enabled probe's Secret, or ""."""
+    workloads: bool
+    node_test: bool
+
+    def __bool__(self) -> bool:
+        return bool(self.probes) or self.workloads or self.node_test
+
+
+def parse_preconditions(text: str) -> EnabledPreconditions:
+    """Parse a list such as `references,disruptionBudgets=SECRET,workloads`. Raises ValueError."""
+    entries = text.split(",")
     probes = {}
-    for entry in text.split(","):
+    for entry in entries:
         if not entry or entry in (WORKLOADS_ENTRY, NODE_TEST_ENTRY):
             continue
         match = _PROBE_ENTRY.fullmatch(entry)
         if not match or match["probe"] not in set(Probe):
             raise ValueError(f"{entry!r} is not one of {', '.join(Probe)}, {WORKLOADS_ENTRY}, {NODE_TEST_ENTRY}")
         probes[Probe(match["probe"])] = match["secret"] or ""
-    return probes
+    return EnabledPreconditions(
+        FrozenMap(probes), workloads=WORKLOADS_ENTRY in entries, node_test=NODE_TEST_ENTRY in entries
+    )
 
 
 def validate_waiver(text: str) -> str:

@@ -13,7 +13,6 @@ import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import cache
 
 from pydantic import TypeAdapter
 
@@ -95,16 +94,15 @@ def encode_storage(entries: Iterable[StorageEntry]) -> str:
     return _ENTRIES.dump_json(entries).decode() if entries else ""
 
 
-@cache
 def parse_storage(text: str) -> tuple[StorageEntry, ...]:
     """Parse the run parameter `storage`. Raises ValueError."""
     return _ENTRIES.validate_json(text) if text else ()
 
 
-def storage_step_inputs(text: str, values: Mapping[str, str]) -> dict[str, dict[str, str]]:
-    """Return each storage step's extra inputs by hook name: its entry of the run parameter `text`, and `values`."""
+def storage_step_inputs(entries: Iterable[StorageEntry], values: Mapping[str, str]) -> dict[str, dict[str, str]]:
+    """Return each storage step's extra inputs by hook name: its entry of `storage`, and `values`."""
     inputs_by_hook = {}
-    for entry in parse_storage(text):
+    for entry in entries:
         inputs_by_hook[entry.name] = {STORAGE_ENTRY_INPUT: encode_storage([entry]), **values}
     return inputs_by_hook
 
@@ -137,7 +135,6 @@ def encode_volumes(declarations: Iterable[VolumeDeclaration]) -> str:
     return _DECLARATIONS.dump_json(entries, exclude_none=True).decode() if entries else ""
 
 
-@cache
 def parse_volumes(text: str) -> tuple[VolumeDeclaration, ...]:
     """Parse the run parameter `volumes`. Raises ValueError."""
     return _DECLARATIONS.validate_json(text) if text else ()

@@ -65,6 +65,23 @@ class Window:
         return _add_elapsed(starts_at, self.duration)
 
 
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """The maintenance windows of a run. It is false if the run has no such setting, and prints as it was written."""
+
+    text: str
+    windows: tuple[Window, ...]
+
+    def __iter__(self) -> Iterator[Window]:
+        return iter(self.windows)
+
+    def __bool__(self) -> bool:
+        return bool(self.text)  # a setting that lists no window is never open
+
+    def __str__(self) -> str:
+        return self.text
+
+
 def time_zone(name: str) -> tzinfo:
     """Return the time zone of this name. Raises ZoneInfoNotFoundError."""
     try:
@@ -97,9 +114,9 @@ def upcoming_occurrences(windows: Iterable[Window], now: datetime) -> list[Windo
     return [occurrence for occurrence in merged if occurrence.ends_at.timestamp() > now.timestamp()]
 
 
-def parse_windows(text: str) -> tuple[Window, ...]:
+def parse_windows(text: str) -> Schedule:
     """Parse a semicolon-separated list of maintenance windows. Raises ValueError."""
-    return tuple(parse_window(part.strip()) for part in text.split(";") if part.strip())
+    return Schedule(text, tuple(parse_window(part.strip()) for part in text.split(";") if part.strip()))
 
 
 def parse_window(text: str) -> Window:

@@ -44,7 +44,6 @@ from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.session import LeaseSession
 from guards.shared.messages.remedies import safe_remedy
-from guards.shared.preconditions import parse_probes
 from guards.steps.environment import Environment
 
 UNLISTED_CLUSTER_MESSAGE = (
@@ -66,7 +65,7 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     if not parameters.enforce:
         return Poller(observer, environment.clock, environment.journal)
 
-    probes = parse_probes(parameters.preconditions)
+    probes = parameters.preconditions.probes
     poller = Poller(
         observer=observer,
         clock=environment.clock,

@@ -7,7 +7,6 @@ import pytest
 from guards.flags import read_parameters
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import matches_stored_status, parse_gate
-from guards.shared.storage import parse_volumes
 from tests.compat.test_stored_retries import ENFORCED, leaves
 from tests.compat.test_stored_state import at, ledger, stored, values
 
@@ -57,7 +56,7 @@ def test_stopped_run_keeps_its_result_and_its_revoked_permit():
 def test_parameters_keep_the_lines_about_volumes_and_the_reboot():
     parameters = read_parameters({"clusterName": "homelab"} | stored("parameters", RELEASE))
     assert values(parameters, "all_volumes reboot_freed") == (True, True)
-    assert [values(line, "driver storage_class data check") for line in parse_volumes(parameters.volumes)] == [
+    assert [values(line, "driver storage_class data check") for line in parameters.volumes] == [
         ("nfs", None, "external", None),
         ("rbd.csi.ceph.com", None, None, "ceph"),
         (None, "scratch", "disposable", None),

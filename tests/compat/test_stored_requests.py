@@ -57,4 +57,4 @@ def test_open_replacement_keeps_its_baseline():
 
 def test_parameters_keep_the_wait_for_workloads():
     parameters = read_parameters({"clusterName": "homelab"} | stored("parameters", RELEASE))
-    assert "workloads" in parameters.preconditions
+    assert parameters.preconditions.workloads

@@ -20,7 +20,7 @@ from guards.kube.argo.history import read_history
 from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.holder import HolderIdentity
 from guards.kube.permits import matches_stored_status, parse_gate, permit_entry
-from guards.shared.canary import canary_settings_for
+from guards.shared.canary import canary_settings_for, parse_canary
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck, decode_checks
 from guards.shared.storage import parse_storage
 from guards.shared.stored import stored_key
@@ -209,7 +209,9 @@ def test_run_parameters_written_by_an_earlier_release_keep_their_meaning() -> No
     )
     pools = ("control-plane", "cp"), ("workers", "homelab-workers"), ("workers", "homelab-storage")
     assert [
-        values(canary_settings_for(parameters["canary"], *pool), "soak after_first_machine before_workers")
+        values(
+            canary_settings_for(parse_canary(parameters["canary"]), *pool), "soak after_first_machine before_workers"
+        )
         for pool in pools
     ] == [
         (timedelta(minutes=30), True, True),

@@ -75,7 +75,8 @@ def test_error_for_an_invalid_value_names_the_parameter_and_its_flag(name: str, 
     ],
 )
 def test_required_conditions_are_split_at_commas_and_deduplicated(text: str, types: tuple[str, ...]) -> None:
-    assert read_parameters({"clusterName": "x", "requiredConditions": text}).required_conditions == types
+    conditions = read_parameters({"clusterName": "x", "requiredConditions": text}).required_conditions
+    assert tuple(map(str, conditions)) == types
 
 
 def test_required_conditions_default_to_empty() -> None:

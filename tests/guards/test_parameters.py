@@ -33,12 +33,12 @@ def test_run_parameter_takes_its_name_default_choices_and_description_from_its_p
 
 
 def test_parameters_accept_typed_values_as_well_as_strings() -> None:
-    text = {"clusterName": "lab", "pollInterval": "1m", "maxRemediations": "2", "requiredConditions": "A,B"}
+    text = {"clusterName": "lab", "pollInterval": "1m", "maxRemediations": "2", "workerOrder": "a,b"}
     text["tcpGeneration"] = "12"
     values = {"cluster_name": "lab", "poll_interval": timedelta(minutes=1), "max_remediations": 2}
     values["tcp_generation"] = "12"
     for switch in (True, False):
-        made = Parameters.model_validate(values | {"required_conditions": ("A", "B"), "acknowledge": switch})
+        made = Parameters.model_validate(values | {"worker_order": ("a", "b"), "acknowledge": switch})
         assert made == Parameters.model_validate(text | {"acknowledge": str(switch).lower()})
         assert made.acknowledge is switch
     rounds = BackstopParameters.model_validate({"namespaces": ("a", "b"), "workflow_namespace": "argo"})
@@ -96,3 +96,26 @@ def test_scope_parameter_selects_the_control_plane_the_workers_or_both(asked: st
 )
 def test_kind_of_run_follows_from_its_arguments(arguments: dict[str, str], kind: RunKind) -> None:
     assert Parameters.model_validate({"clusterName": "homelab", **arguments}).kind is kind
+
+
+def test_settings_are_parsed_into_immutable_values() -> None:
+    texts = {
+        "clusterName": "homelab",
+        "hooks": '{"": {"beforeMachine": ["backup"]}}',
+        "canary": '{"": {"soak": "5m"}}',
+        "preconditions": "hosts,disruptionBudgets=reader,workloads",
+        "windows": "sat 22:00 6h",
+    }
+    parameters = Parameters.model_validate(texts)
+    assert parameters.hooks == {"": {"beforeMachine": ("backup",)}}
+    assert parameters.canary[""].soak == timedelta(minutes=5)
+    assert parameters.preconditions.probes == {"hosts": "", "disruptionBudgets": "reader"}
+    assert (parameters.preconditions.workloads, parameters.preconditions.node_test) == (True, False)
+    assert [window.duration for window in parameters.windows] == [timedelta(hours=6)]
+    assert {parameters} == {Parameters.model_validate(texts), parameters.model_copy(deep=True)}
+
+
+def test_windows_that_list_no_window_are_not_the_same_as_no_windows() -> None:
+    """Otherwise a gate that is never open would always be open."""
+    assert Parameters.model_validate({"clusterName": "homelab", "windows": ";"}).windows
+    assert not Parameters(cluster_name="homelab").windows

@@ -76,11 +76,10 @@ def describe_grant(grant: AccessRule) -> str:
 def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
     """Return the grants of each hook that runs for this cluster, by the name of its Secret."""
     # Use the JSON parameter that tells a run each pool's hooks, so that the accounts match what will run.
-    hooks_json = hooks_parameter(site, cluster)
-    all_pools = parse_hooks(hooks_json).keys()
+    hooks = parse_hooks(hooks_parameter(site, cluster))
     grants_by_secret = {}
     for phase in Phase:
-        active_hook_names = select_hook_names(hooks_json, phase, all_pools)
+        active_hook_names = select_hook_names(hooks, phase, hooks.keys())
         for hook in site.hooks_in(phase):
             if hook.name not in active_hook_names:
                 continue

@@ -18,7 +18,6 @@ from guards.core.lease_state import LeaseState, is_run_under_way
 from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.shared.preconditions import parse_probes
 from workflows.live.run import Run
 
 _UNKNOWN_UNTIL_RUN = "unknown until a run evaluates it"
@@ -136,7 +135,7 @@ def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
             wait, reason=reason, detail=f"from this machine: {heartbeats.error}", key=ROUTINE_WAIT_KEY, remedies=()
         )
 
-    probes = parse_probes(poll.parameters.preconditions)
+    probes = poll.parameters.preconditions.probes
     unprobed = [probe for probe in probes if probe not in poll.snapshot.probe_results.outcomes_by_probe]
     if any(wait.rule in RULES_BY_PROBE[probe] for probe in unprobed):
         reason = f"whether the preconditions ({', '.join(unprobed)}) are met is {_UNKNOWN_UNTIL_RUN}"

@@ -18,7 +18,7 @@ from guards.kube.access import (
 )
 from guards.kube.rbac import RbacRule
 from guards.shared.check_specs import Check, ObjectCheck
-from guards.shared.preconditions import PER_MACHINE_PROBES, parse_probes
+from guards.shared.preconditions import PER_MACHINE_PROBES, parse_preconditions
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.site import Site
 from workflows.site.check_levels import collect_cluster_checks
@@ -85,7 +85,7 @@ def precondition_rules_by_namespace(site: Site) -> dict[str, tuple[RbacRule, ...
     """Return the probes' RBAC rules by namespace. Those for the ClusterRole are under the key CLUSTER_WIDE."""
     by_namespace: dict[str, dict[RbacRule, None]] = {}  # each inner dict is an ordered set
     for cluster in site.enforced:
-        enabled_probes = parse_probes(site.preconditions_of(cluster).probes)
+        enabled_probes = parse_preconditions(site.preconditions_of(cluster).probes).probes
         if all(probe in PER_MACHINE_PROBES for probe in enabled_probes):
             continue  # these probes check volumes, and read only the workload cluster
         for namespace, rule in _cluster_rules(site, cluster):

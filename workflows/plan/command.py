@@ -167,8 +167,8 @@ def _preview_cluster(
             *planned_hook_notices(target.parameters.hooks),
             *storage_entry_notices(target.parameters.storage),
         )
-        encoded_storage = target.parameters.storage or preview.poll.parameters.storage
-        in_place_notices = in_place_update_notices(client, encoded_storage)
+        storage = target.parameters.storage or preview.poll.parameters.storage
+        in_place_notices = in_place_update_notices(client, storage)
         drain_notices = undrained_node_notices(client, preview)
         check_notices = health_check_notices(client, preview.situation, target.parameters)
         return preview, (*check_notices, *drain_notices, *in_place_notices, *hook_and_storage_notices)

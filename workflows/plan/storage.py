@@ -12,7 +12,7 @@ from guards.kube.fields import describe_object
 from guards.kube.ports import ManagementCluster
 from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
-from guards.shared.storage import Disks, StorageEntry, parse_storage
+from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
 from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
@@ -23,16 +23,16 @@ _CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 _ALL_NAMESPACES = ""
 
 
-def storage_entry_notices(encoded_storage: str) -> Iterator[Insight]:
+def storage_entry_notices(entries: tuple[StorageEntry, ...]) -> Iterator[Insight]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
-    for entry in parse_storage(encoded_storage):
+    for entry in entries:
         for text in _describe_entry(entry):
             yield Insight(level=Level.INFO, what=f"{entry.name}: {text}")
 
 
-def in_place_update_notices(cluster: ManagementCluster, encoded_storage: str) -> Iterator[Insight]:
+def in_place_update_notices(cluster: ManagementCluster, entries: tuple[StorageEntry, ...]) -> Iterator[Insight]:
     """Warn if a cluster has storage entries while Cluster API's core controller may update machines in place."""
-    if not encoded_storage:
+    if not entries:
         return
     try:
         controllers = cluster.list(DEPLOYMENT, _ALL_NAMESPACES, _CORE_PROVIDER_SELECTOR, dict)

@@ -11,7 +11,7 @@ a name gets three control-plane machines and one pool of three workers.
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -21,10 +21,10 @@ from pydantic import AfterValidator, Field, PlainSerializer, PlainValidator, Val
 from guards.core.rollout.rules.strategy import resolve_machine_count
 from guards.kube.capi.control_planes.registry import ANY_PROVIDER
 from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Scope
-from guards.shared.canary import pool_key
+from guards.shared.argo.hooks import parse_hooks
+from guards.shared.canary import parse_canary, pool_key
 from guards.shared.check_specs import decode_checks, encode_checks
 from guards.shared.durations import format_duration, parse_duration
-from guards.shared.parameter_specs import CanaryText, HooksText
 from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.shared.yaml_reading import InvalidYaml
 from guards.simulator.simulation import Simulation
@@ -98,6 +98,16 @@ class Pool(ConfigSection):
     """True if the pool is exempt from the gate: it rolls out without permits, and never fails a run's preflight."""
 
 
+def _parses_with(parse: Callable[[str], object]) -> AfterValidator:
+    """Return a validator that keeps a run parameter as text, and rejects it if `parse` raises ValueError."""
+
+    def validate(text: str) -> str:
+        parse(text)
+        return text
+
+    return AfterValidator(validate)
+
+
 class Blueprint(ConfigSection):
     """The description of one cluster, whose machines are all healthy at the start."""
 
@@ -113,13 +123,13 @@ class Blueprint(ConfigSection):
     control_plane_provider: Provider | None = None
     """The control-plane provider. Absent for the default, `talos`."""
     parameters: _OtherParameters = Field(default={})
-    canary: CanaryText | None = None
+    canary: Annotated[str, _parses_with(parse_canary)] | None = None
     """The soak times and approval stops of a gated run, in the format of the run parameter `canary`."""
     checks: tuple[str, ...] | None = Field(default=None, strict=False)
     """The names of the health checks configured for a gated run. They are assumed to pass."""
     stable_for: dict[str, Duration] | None = None
     """The `stableFor` of each of those checks."""
-    hooks: HooksText | None = None
+    hooks: Annotated[str, _parses_with(parse_hooks)] | None = None
     """The names of the hooks, in the format of the run parameter `hooks`. They are assumed to succeed."""
     windows: str | None = None
     """The maintenance windows of a gated run, in the format of the run parameter `windows`. Not simulated."""

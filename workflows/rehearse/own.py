@@ -265,9 +265,10 @@ def _describe_assumptions(blueprint: Blueprint) -> str:
     """Return the clauses that name what a gated rehearsal leaves out."""
     text = ""
     if blueprint.hooks:
+        hooks = parse_hooks(blueprint.hooks)
         names: list[str] = []
         for phase in Phase:
-            names += select_hook_names(blueprint.hooks, phase, parse_hooks(blueprint.hooks))
+            names += select_hook_names(hooks, phase, hooks.keys())
         unique_names = ", ".join(dict.fromkeys(names))
         text += f"; assuming that the hooks succeed, without executing them ({unique_names})"
     if blueprint.checks:

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from guards.parameters import KNOBS, SCOPES, Parameters
-from guards.shared.check_specs import encode_checks
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
@@ -97,7 +96,7 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
     simulation = scenario.simulation(seed, api, remediator=may_remediate(parameters), enforce=parameters.enforce)
     apply_sync_period(simulation, parameters)
     if simulation.volume and parameters.enforce:
-        parameters = parameters.model_copy(update={"checks": encode_checks([_STORAGE_CHECK])})
+        parameters = parameters.model_copy(update={"checks": (_STORAGE_CHECK,)})
 
     arguments = " ".join((name, *format_flags(overrides)))
     return PreparedRun(

@@ -20,7 +20,7 @@ from guards.core.verdict import Finding
 from guards.kube.ports import Object
 from guards.output.journal import LINE_LIMIT, Journal
 from guards.parameters import Parameters
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.shared.messages.text import printable
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import WorkloadMonitor
@@ -62,7 +62,7 @@ class TranscriptJournal(Journal):
 def start_check_monitor(surroundings: SimulatedEnvironment, parameters: Parameters, pod: Object) -> CheckMonitor:
     """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
-    evaluators = {check: partial(_evaluate_check, surroundings, check) for check in decode_checks(parameters.checks)}
+    evaluators = {check: partial(_evaluate_check, surroundings, check) for check in parameters.checks}
     monitor = CheckMonitor(evaluators, world, world.resync)
 
     def evaluate_all() -> None:

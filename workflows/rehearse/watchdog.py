@@ -11,8 +11,6 @@ from functools import partial
 from guards.core.verdict import Finding, Wait
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.shared.canary import parse_canary
-from guards.shared.check_specs import decode_checks
 from workflows.rehearse.surroundings import SimulatedEnvironment
 
 _STANDSTILL_MARGIN = timedelta(minutes=30)
@@ -78,9 +76,9 @@ class Watchdog:
 
 def _longest_standstill(parameters: Parameters) -> timedelta:
     """Return how long a run can stand still and yet go on: all its timers, one after the other."""
-    canary_pools = parse_canary(parameters.canary).values()
+    canary_pools = parameters.canary.values()
     soak = max((pool.soak for pool in canary_pools), default=timedelta(0))
-    checks = decode_checks(parameters.checks)
+    checks = parameters.checks
     stable_seconds = max((check.stable_seconds for check in checks), default=0)
     timeout = max(parameters.control_plane_timeout, parameters.workers_timeout, parameters.repair_after)
     remediation = parameters.max_remediations * (parameters.stuck_after + timeout)

@@ -66,7 +66,7 @@ def _with_waivers(check: Check, waivers: Iterable[str]) -> Check:
     for waiver in waivers:
         if waiver.startswith(MISSING_VOLUME_PREFIX):
             patterns.append(waiver.removeprefix(MISSING_VOLUME_PREFIX))
-    source = replace(check.source, may_be_missing=",".join(patterns))
+    source = replace(check.source, may_be_missing=tuple(patterns))
     return replace(check, source=source)
 
 

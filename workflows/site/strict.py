@@ -8,7 +8,7 @@ the RolloutPermit's metadata, where the admission policies read them.
 from guards.flags import read_parameters
 from guards.parameters import Scope
 from guards.shared.admission import ScaleDownGatedPools
-from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import HooksByPool, Phase, parse_hooks, select_hook_names
 from guards.shared.canary import parse_canary, pool_key
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.model import Site
@@ -70,12 +70,11 @@ def max_scale_down_step(site: Site, cluster: Cluster) -> int:
     """Return how many machines one held scale-down may remove: the budget, or one if any pool has machine hooks."""
     parameters = site.own_parameters(cluster)
     hooks_by_pool = parse_hooks(parameters.get("hooks", ""))
-    if any(_has_machine_hooks(parameters, key) for key in hooks_by_pool):
+    if any(_has_machine_hooks(hooks_by_pool, key) for key in hooks_by_pool):
         return 1
     return unavailability_budget(site, cluster)
 
 
-def _has_machine_hooks(parameters: dict[str, str], key: str) -> bool:
+def _has_machine_hooks(hooks: HooksByPool, key: str) -> bool:
     """Return whether the pool with this key has a `beforeMachine` or an `afterMachine` hook."""
-    hooks = parameters.get("hooks", "")
     return any(select_hook_names(hooks, phase, [key]) for phase in (Phase.BEFORE_MACHINE, Phase.AFTER_MACHINE))

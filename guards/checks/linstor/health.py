@@ -8,18 +8,16 @@ from guards.checks.outcome import MAX_NAMED_FAILURES, CheckOutcome, CheckState
 from guards.shared.check_specs import MISSING_VOLUME_PREFIX
 
 
-def evaluate(state: LinstorState, may_be_missing: str = "") -> CheckOutcome:
+def evaluate(state: LinstorState, may_be_missing: tuple[str, ...] = ()) -> CheckOutcome:
     """Return a passing outcome if no volume and no storage node has a problem.
 
-    `may_be_missing` has comma-separated name patterns. A volume that matches one is ignored if none of its replicas
-    has a disk.
+    `may_be_missing` has name patterns. A volume that matches one is ignored if none of its replicas has a disk.
     """
-    patterns = may_be_missing.split(",")
     volumes = []
     for volume in state.volumes:
         if volume.diskful_replicas:
             volumes.append(volume)
-        elif not any(fnmatchcase(volume.name, pattern) for pattern in patterns):
+        elif not any(fnmatchcase(volume.name, pattern) for pattern in may_be_missing):
             # Waiting cannot end this problem, and the waiver that let the last replica go also hides the hold with
             # the advice.
             waiver = f"{MISSING_VOLUME_PREFIX}{volume.name}"

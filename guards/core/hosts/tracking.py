@@ -39,7 +39,7 @@ from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
-from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.preconditions import Probe
 from guards.shared.values import Ready
 
 _MAX_TRACKED_HOSTS = 20
@@ -301,7 +301,7 @@ def is_needed_for_successor(poll: Poll, host: FreedHost) -> bool:
 
 def can_read_servers(poll: Poll) -> bool:
     """Return whether the run may read Sidero's Servers. Only `preconditions.hosts` grants that."""
-    return Probe.HOSTS in parse_probes(poll.parameters.preconditions)
+    return Probe.HOSTS in poll.parameters.preconditions.probes
 
 
 def is_any_host_awaited(poll: Poll) -> bool:

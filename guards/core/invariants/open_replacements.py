@@ -19,8 +19,7 @@ from guards.core.permits import Permit
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.argo.hooks import Phase, select_hook_names
-from guards.shared.canary import parse_canary, pool_key
-from guards.shared.check_specs import decode_checks
+from guards.shared.canary import pool_key
 from guards.shared.naming import STABLE_CONTROL_PLANE
 
 _EVERY_POOL = ""
@@ -53,11 +52,11 @@ def count_open_replacements(
 
 def _has_data_safeguards(parameters: Parameters, key: str) -> bool:
     """Return whether the pool has a soak time, a check, or a hook for each machine."""
-    canaries = parse_canary(parameters.canary)
+    canaries = parameters.canary
     canary = canaries.get(key) or canaries.get(_EVERY_POOL)
     if canary and canary.soak:
         return True
-    if any(check.pool in (_EVERY_POOL, key) for check in decode_checks(parameters.checks)):
+    if any(check.pool in (_EVERY_POOL, key) for check in parameters.checks):
         return True
     if key in parameters.exempt:
         return False  # hooks do not apply to an exempt pool

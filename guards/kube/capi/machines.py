@@ -57,7 +57,7 @@ from guards.kube.fields import (
     require_str,
 )
 from guards.kube.ports import Object
-from guards.parameters import Role, Scope, required_condition_types
+from guards.parameters import RequiredCondition, Role, Scope, required_condition_types
 from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, ETCD_LEAVING, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Ready, Reference
 
@@ -91,7 +91,9 @@ class ParsedMachine(MachineFacts):
     """The Machine as input for the control-plane adapter. None for a worker."""
 
 
-def parse_machine(machine: Object, version: str, required_conditions: tuple[str, ...] = ()) -> ParsedMachine:
+def parse_machine(
+    machine: Object, version: str, required_conditions: tuple[RequiredCondition, ...] = ()
+) -> ParsedMachine:
     """Parse a Machine.
 
     `required_conditions` lists the extra conditions that a machine must meet to count as available. Some may be only

@@ -12,9 +12,10 @@ import base64
 import json
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
-from functools import cache
 
 from pydantic import TypeAdapter
+
+from guards.shared.values import FrozenMap
 
 HOOK_TEMPLATE_PREFIX = "hook-"
 
@@ -70,28 +71,26 @@ MAX_HOOK_RESULT_BYTES = 4_096  # a longer result of a `beforeMachine` hook is no
 
 _ALL_POOLS_KEY = ""
 _CALL_ADAPTER = TypeAdapter(dict[str, dict[str, str]], config={"defer_build": True})
+_HOOKS_ADAPTER = TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]], config={"defer_build": True})
+
+HooksByPool = Mapping[str, Mapping[Phase, tuple[str, ...]]]
+"""The names of hooks, by pool key and then by phase. Those under the empty pool key apply to all pools."""
 
 
-@cache
-def parse_hooks(text: str) -> dict[str, dict[Phase, tuple[str, ...]]]:
-    """Parse the run parameter `hooks` into hook names, by pool key and then by phase. Raises ValueError.
-
-    The hooks under the empty pool key apply to all pools.
-    """
-    if not text:
-        return {}
-    return TypeAdapter(dict[str, dict[Phase, tuple[str, ...]]]).validate_json(text)
+def parse_hooks(text: str) -> HooksByPool:
+    """Parse the run parameter `hooks`. Raises ValueError."""
+    by_pool = _HOOKS_ADAPTER.validate_json(text) if text else {}
+    return FrozenMap({key: FrozenMap(by_phase) for key, by_phase in by_pool.items()})
 
 
-def select_hook_names(text: str, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
+def select_hook_names(by_pool: HooksByPool, phase: Phase, pools: Iterable[str]) -> tuple[str, ...]:
     """Return the names of this phase's hooks that apply to any of `pools`, in the order in which they run.
 
-    `text` is the run parameter `hooks`, and each pool is given as `control-plane` or `workers/NAME`.
+    Each pool is given as `control-plane` or `workers/NAME`.
 
     A pool's own hooks normally run after the hooks for all pools. A pool can change that by repeating a name: if the
     list for all pools is `[storage-rook]` and the pool's is `[backup, storage-rook]`, then `backup` runs first.
     """
-    by_pool = parse_hooks(text)
     ordered: list[str] = []
     for key in (_ALL_POOLS_KEY, *pools):
         pool_hooks = by_pool.get(key, {}).get(phase, ())

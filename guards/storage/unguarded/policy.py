@@ -4,10 +4,10 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from guards.parameters import Parameters
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.shared.messages.rules import RuleId
-from guards.shared.preconditions import Probe, is_waived, parse_probes
-from guards.shared.storage import StorageEntry, VolumeDeclaration, parse_storage, parse_volumes
+from guards.shared.preconditions import Probe, is_waived
+from guards.shared.storage import StorageEntry, VolumeDeclaration
 from guards.storage.unguarded.drivers import system_name
 
 UNGUARDED_RULE: RuleId = "unguarded-volume"
@@ -39,11 +39,11 @@ class VolumePolicy:
     def from_parameters(cls, parameters: Parameters) -> "VolumePolicy":
         # Only the checks that a `storage` entry adds have a slash in their name.
         return cls(
-            guards_local_volumes=Probe.LOCAL_VOLUMES in parse_probes(parameters.preconditions),
+            guards_local_volumes=Probe.LOCAL_VOLUMES in parameters.preconditions.probes,
             guards_all_volumes=parameters.all_volumes,
-            storage_entries=parse_storage(parameters.storage),
-            declarations=parse_volumes(parameters.volumes),
-            user_checks=tuple(check for check in decode_checks(parameters.checks) if "/" not in check.name),
+            storage_entries=parameters.storage,
+            declarations=parameters.volumes,
+            user_checks=tuple(check for check in parameters.checks if "/" not in check.name),
             waivers=parameters.waive,
             compares_workloads=parameters.compares_workloads,
         )

@@ -26,7 +26,7 @@ from guards.probes import successors as in_runs
 from guards.probes.context import ProbeContext, ProbeTools
 from guards.probes.prober import Prober
 from guards.probes.talos_config import check_talos_config
-from guards.shared.preconditions import parse_probes
+from guards.shared.preconditions import parse_preconditions
 from guards.talos.talosctl import TALOSCTL_ENV_VAR
 from tests.guards.judge.commits import BEFORE, COMMITS, TESTED_ELSEWHERE, Commit, varied
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -144,7 +144,9 @@ def run_rejects(commit: Commit, talosctl: Path, enabled: str = "talosctl,images"
     machines = [each if each.scope == scope else replace(each, outdated_reasons=()) for each in machines]
     state = replace(snapshot(*machines), pools=tuple(pools))
     given = parameters(enforce="true", preconditions=enabled, waive=waive)
-    prober = Prober(Live(objects_of(commit)), given, parse_probes(enabled), ProbeTools(talosctl=lambda: talosctl))  # type: ignore[arg-type]
+    prober = Prober(
+        Live(objects_of(commit)), given, parse_preconditions(enabled).probes, ProbeTools(talosctl=lambda: talosctl)
+    )  # type: ignore[arg-type]
     poll = Poll(prober.with_results(state), RunState(started_at=state.taken_at), given)
     return [each.text_with_remedies for each in reasons_not_to_start(poll)]
 

@@ -19,6 +19,7 @@ from guards.kube.capi.rows import (
     parse_talos_config,
 )
 from guards.kube.errors import Malformed
+from guards.parameters import parse_required_conditions
 from tests.support.kube.wire import (
     cluster,
     control_plane,
@@ -89,7 +90,7 @@ READERS: dict[str, tuple[Any, Any]] = {
     "MachineHealthCheck": (health_check, parse_health_check),
     "MetalMachine": (metal, parse_infrastructure_machine),
     "TalosConfig": (config, parse_talos_config),
-    "Machine": (machine, lambda item, version: parse_machine(item, version, ("Settled",))),
+    "Machine": (machine, lambda item, version: parse_machine(item, version, parse_required_conditions("Settled"))),
     "MachineDeployment": (deployment, parse_deployment),
     "MachineSet": (machine_set, parse_machine_set),
     "TalosControlPlane": (control_plane, parse_control_plane),

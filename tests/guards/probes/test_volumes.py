@@ -14,7 +14,7 @@ from guards.core.verdict import Wait
 from guards.core.wording.reports.unchecked import unchecked_preconditions
 from guards.probes.prober import Prober
 from guards.shared.messages.remedies import Risk
-from guards.shared.preconditions import PER_MACHINE_RULES, Probe, parse_probes
+from guards.shared.preconditions import PER_MACHINE_RULES, Probe
 from guards.shared.storage import encode_storage
 from tests.guards.probes.test_disruption_budgets import budget
 from tests.support.core.builders import NOON
@@ -50,7 +50,7 @@ def put(request: pytest.FixtureRequest, world: World):
 
 def prober(poll: Poll) -> Prober:
     machines = Stored([stored("Machine", each.name) for each in poll.snapshot.machines])
-    return Prober(machines, poll.parameters, parse_probes(poll.parameters.preconditions))
+    return Prober(machines, poll.parameters, poll.parameters.preconditions.probes)
 
 
 def evaluated(poll: Poll) -> Poll:

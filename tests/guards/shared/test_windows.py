@@ -117,7 +117,7 @@ def test_adjacent_or_overlapping_windows_are_merged() -> None:
     several = parse_windows("sat 22:00 6h; sat 23:00 2h;sun 04:00 3h; wed 22:00 1h;")
     assert upcoming_occurrences(several, at(10, 23, 30))[0] == (at(10, 22), at(11, 7))
     assert upcoming_occurrences(several, at(5, 0))[0] == (at(7, 22), at(7, 23))
-    assert parse_windows("") == ()
+    assert parse_windows("").windows == ()
 
 
 def test_utc_window_needs_no_time_zone_database() -> None:

@@ -13,6 +13,7 @@ from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.successors import check_templates
+from guards.shared.preconditions import parse_preconditions
 from tests.support.hosts.permissions import granted, site
 from tests.support.probes.talos_config import Configured, context, evaluated, script
 from tests.support.talos.samples import DISK, LINK, SECRET, Spec, file, operations, strategic
@@ -173,7 +174,7 @@ def test_run_without_talosctl_reports_a_talos_that_the_tables_lack(tmp_path: Pat
 @pytest.mark.thorough
 def test_missing_right_of_the_exported_roles_fails_the_probe(kind: str, tmp_path: Path) -> None:
     found = context(script(tmp_path, "echo v1.12.6"), **strategic(DISK, LINK))
-    found.parameters = found.parameters.model_copy(update={"preconditions": "hosts"})
+    found.parameters = found.parameters.model_copy(update={"preconditions": parse_preconditions("hosts")})
     found.cluster = cast("Any", Rack(cast("Configured", found.cluster), "", forbidden=(kind,)))
     with pytest.raises(Forbidden, match=kind):
         evaluated(found)

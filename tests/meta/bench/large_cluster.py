@@ -22,7 +22,6 @@ from guards.parameters import Parameters, Scope
 from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober
 from guards.runner.poller import Poller
-from guards.shared.preconditions import parse_probes
 from guards.workloads.monitor import WorkloadMonitor, make_session_factory
 from guards.workloads.survey import survey_cluster
 from guards.workloads.surveyor import SURVEY_TIMEOUT
@@ -73,7 +72,7 @@ class LargeCluster(Probing):
 
 def poll(lab: LargeCluster) -> dict:
     parameters = lab.start(**SETTINGS).parameters
-    prober = Prober(lab, parameters, parse_probes(parameters.preconditions), lab.tools_of_a_new_pod())
+    prober = Prober(lab, parameters, parameters.preconditions.probes, lab.tools_of_a_new_pod())
     poller = Poller(Observer(lab, lab, parameters), lab, Journal(StringIO()), prober)
     unmet = set()
 

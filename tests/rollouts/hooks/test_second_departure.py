@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from guards.shared.argo.hooks import parse_hooks
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import METAL, faults
 from tests.support.hooks.argo import AFTER, BEFORE, HookedRun
@@ -86,7 +87,7 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
 
     def add_hook() -> None:
         lab.hooks["workers/w"] = BOTH | {phase: [*BOTH[phase], "added"]}
-        lab.last.parameters = lab.last.parameters.model_copy(update={"hooks": json.dumps(lab.hooks)})
+        lab.last.parameters = lab.last.parameters.model_copy(update={"hooks": parse_hooks(json.dumps(lab.hooks))})
         lab.kill_pod()
 
     lab.during(phase, add_hook)

@@ -39,7 +39,7 @@ def api(monkeypatch: pytest.MonkeyPatch) -> Iterator[LinstorApi]:
 class Operated(OnLinstor):
     """Here Piraeus also evacuates, balancing also trims, and the CSI driver keeps creating volumes."""
 
-    may_be_missing = ""
+    may_be_missing = ()
 
     def __init__(self, api: LinstorApi, pool: str) -> None:
         super().__init__(api, pool, workers=len(WORKERS))
@@ -198,7 +198,8 @@ def test_check_shows_the_way_after_a_waived_volume_is_lost(api, remedy, is_attac
         assert lab.removed == ["w-1"]
         message = lab.outcome().message
         if remedy == "waive":
-            (lab.may_be_missing,) = re.findall(r"add storage-setup/linstor/missing/(\S+) to", message)
+            (pattern,) = re.findall(r"add storage-setup/linstor/missing/(\S+) to", message)
+            lab.may_be_missing = (pattern,)
         elif "delete its claim and its PersistentVolume" in message:
             del api.linstor.volumes["cache"]
 

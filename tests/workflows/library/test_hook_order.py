@@ -1,11 +1,9 @@
 """The order of hooks and storage steps is the same in the template, `plan`, `simulate` and drills."""
 
-import json
-
 import pytest
 
 from examples.own_steps import with_own_steps
-from guards.shared.argo.hooks import Phase, select_hook_names
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from tests.workflows.library.test_simulate import ONE, TWO
 from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate
@@ -38,7 +36,7 @@ def test_template_and_simulation_run_the_marked_hooks_last(config):
 
 
 def test_run_parameter_and_plan_have_the_order_of_the_template(config):
-    listed = config.parameters_of("default", "lab")["hooks"]
+    listed = parse_hooks(config.parameters_of("default", "lab")["hooks"])
     assert list(select_hook_names(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
     assert select_hook_names(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
     (insight,) = planned_hook_notices(listed)
@@ -47,7 +45,7 @@ def test_run_parameter_and_plan_have_the_order_of_the_template(config):
 
 def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
     pools = {"x": ["a"], "y": ["b"], "z": ["b", "a"]}
-    (insight,) = planned_hook_notices(json.dumps({pool: {"afterMachine": names} for pool, names in pools.items()}))
+    (insight,) = planned_hook_notices({pool: {Phase.AFTER_MACHINE: tuple(names)} for pool, names in pools.items()})
     assert insight.what == "hooks: afterMachine b (y, z), a (x, z)"
 
 

@@ -9,7 +9,6 @@ import yaml
 from guards.flags import read_parameters
 from guards.kube.argo.applied import read_installed_parameters
 from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Parameters
-from guards.shared.check_specs import decode_checks
 from tests.support.site import only_line
 from workflows import simulate, workflow_template
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
@@ -112,8 +111,8 @@ def test_simulate_has_the_exported_parameters(real: Parameters, monkeypatch: pyt
 def test_rehearse_has_the_exported_parameters(real: Parameters) -> None:
     run = prepared(blueprint_of(config(EVERY_PARAMETER)))
     assert differences(real, run.parameters) == REHEARSAL
-    assert [(each.key, each.stable_seconds) for each in decode_checks(run.parameters.checks)] == [
-        (each.key, each.stable_seconds) for each in decode_checks(real.checks)
+    assert [(each.key, each.stable_seconds) for each in run.parameters.checks] == [
+        (each.key, each.stable_seconds) for each in real.checks
     ]
     assert run.simulation.sync_period_seconds == 120
 

@@ -6,7 +6,7 @@ import pytest
 from pydantic import ValidationError
 
 from guards.kube.access import INFRA_GROUP, METAL3_GROUP, SIDERO_GROUP
-from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.preconditions import Probe, parse_preconditions
 from workflows.manifests.argo.talosctl import sidecar_image
 from workflows.manifests.checks import precondition_rules_by_namespace
 from workflows.site import Cluster, Image, Site
@@ -24,7 +24,7 @@ def on(kind: str) -> dict[str, Any]:
 
 
 def probes(site: Site) -> set[Probe]:
-    return set(parse_probes(site.parameters_of("default", "homelab")["preconditions"]))
+    return set(parse_preconditions(site.parameters_of("default", "homelab")["preconditions"]).probes)
 
 
 def listable(site: Site) -> set[tuple[str, str]]:

@@ -28,10 +28,10 @@ def names(site: Site) -> list[str]:
 def test_top_level_cluster_and_pool_hooks_accumulate(tmp_path: Path) -> None:
     path = written(tmp_path, {BEFORE: named("z")}, cluster={BEFORE: named("y", "z")}, pool={BEFORE: named("x")})
     site = Site.load(path)
-    text = site.own_parameters(site.clusters[0])["hooks"]
+    hooks = parse_hooks(site.own_parameters(site.clusters[0])["hooks"])
     assert names(site) == ["z", "y", "x"]
-    assert select_hook_names(text, Phase.BEFORE_MACHINE, ["workers/homelab-workers"]) == ("z", "y", "x")
-    assert select_hook_names(text, Phase.BEFORE_MACHINE, ["control-plane"]) == ("z", "y")
+    assert select_hook_names(hooks, Phase.BEFORE_MACHINE, ["workers/homelab-workers"]) == ("z", "y", "x")
+    assert select_hook_names(hooks, Phase.BEFORE_MACHINE, ["control-plane"]) == ("z", "y")
     assert site.waits
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.shared.preconditions import parse_preconditions
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.site import only_line
 from tests.workflows.site.test_canary import received, written
@@ -20,7 +21,7 @@ def granted(folder, keys: str) -> set[tuple]:
 
 def test_preconditions_that_are_off_grant_the_runner_no_access_to_templates_or_secrets(tmp_path):
     parameters = received(build(load(written(tmp_path, site=NONE))))
-    assert (parameters.preconditions, parameters.waive) == ("", ())
+    assert (parameters.preconditions, parameters.waive) == (parse_preconditions(""), ())
     rules = granted(tmp_path, NONE)
     assert [each for each in ("preconditions", "secrets") if each in repr(rules)] == []
     # These accounts cannot read TalosConfigs, so they tell by the template's owner whether a condition is stale.
@@ -47,7 +48,10 @@ def test_run_receives_enabled_preconditions_and_both_global_and_per_cluster_waiv
     site = only_line(references=True, waive=["downgrade"])
     path = written(tmp_path, site=site, cluster="preconditions: {waive: [host-power/server-*]}")
     parameters = received(build(load(path)))
-    assert (parameters.preconditions, parameters.waive) == ("references", ("downgrade", "host-power/server-*"))
+    assert (parameters.preconditions, parameters.waive) == (
+        parse_preconditions("references"),
+        ("downgrade", "host-power/server-*"),
+    )
 
 
 @pytest.mark.parametrize(("level", "line"), [("site", 2), ("cluster", 6)])
@@ -72,7 +76,7 @@ def test_invalid_waiver_gives_an_error_that_shows_its_line_and_lists_the_rules_t
 def test_the_volume_preconditions_get_the_read_only_kubeconfig_and_no_role(tmp_path, key, probes):
     site = load(written(tmp_path, site=key))
     assert (received(build(site)).preconditions, required_secret_names(site, include_checks=False)) == (
-        probes,
+        parse_preconditions(probes),
         [KUBECONFIGS_SECRET],
     )
     assert "templates" not in repr(granted(tmp_path, key) - granted(tmp_path, NONE))

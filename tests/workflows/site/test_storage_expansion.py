@@ -6,9 +6,8 @@ import pytest
 import yaml
 
 from guards.flags import read_parameters
-from guards.shared.argo.hooks import Phase, select_hook_names
-from guards.shared.check_specs import decode_checks
-from guards.shared.storage import Disks, StorageEntry, StorageKind, parse_storage
+from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.profile import load_storage_profile, retry_timeout_seconds
 from tests.support.export.hooked import EXAMPLE, NOTIFY, by_name
@@ -71,7 +70,10 @@ def test_entry_of_a_cluster_replaces_the_one_for_the_same_namespace_and_watch_mo
     ]
     assert site.own_parameters(site.clusters[2]).keys().isdisjoint({"storage", "hooks", "preconditions"})
     assert [hook.name for hook in site.hooks_in(Phase.AFTER_MACHINE)] == ["storage-rook", "storage-rook-second"]
-    ends = [select_hook_names(site.own_parameters(each)["hooks"], Phase.AFTER_ROLLOUT, ()) for each in site.enforced]
+    ends = [
+        select_hook_names(parse_hooks(site.own_parameters(each)["hooks"]), Phase.AFTER_ROLLOUT, ())
+        for each in site.enforced
+    ]
     assert ends == [(), ("storage-rook",)]
 
 
@@ -93,8 +95,8 @@ def test_run_gets_the_entry_with_its_checks_steps_and_waivers_from_the_exported_
         load_storage_profile(entry),
         read_parameters({"clusterName": "c0", "siteValues": format_site_values(site)}),
     )
-    assert (parse_storage(run.storage), run.waive) == ((entry,), profile.pdb_waivers)
-    assert [(each.name, each.source) for each in decode_checks(run.checks)] == [
+    assert (run.storage, run.waive) == ((entry,), profile.pdb_waivers)
+    assert [(each.name, each.source) for each in run.checks] == [
         (f"{entry.name}/{each.name}", each.source) for each in profile.checks
     ]
     assert [phase for phase in Phase if select_hook_names(run.hooks, phase, ["control-plane"])] == list(profile.steps)

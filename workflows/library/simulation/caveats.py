@@ -17,8 +17,6 @@ from guards.core.run_state import RunState
 from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
-from guards.shared.check_specs import decode_checks
-from guards.shared.preconditions import parse_probes
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.simulator.simulation import Simulation
 from workflows.connect.accounts import required_accounts
@@ -34,8 +32,8 @@ from workflows.site.model import config_file_of
 
 def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters) -> list[str]:
     """Return the parts of the config that no simulation evaluates."""
-    names = [f"check {check}" for check in decode_checks(parameters.checks)]
-    names += [f"precondition {probe}" for probe in parse_probes(parameters.preconditions)]
+    names = [f"check {check}" for check in parameters.checks]
+    names += [f"precondition {probe}" for probe in parameters.preconditions.probes]
     names += [f"required condition {condition}" for condition in parameters.required_conditions]
     setting_by_feature = {
         "hosts.rebootFreed": parameters.reboot_freed,
@@ -190,7 +188,7 @@ def power_off_warnings(faults: FaultInjector, parameters: Parameters) -> Iterato
     if not parameters.enforce:
         return
     # A dead host may fail real checks, such as those of storage. Here they were assumed to pass.
-    checks = decode_checks(parameters.checks)
+    checks = parameters.checks
     assumed_to_pass = [f"check {check}" for check in checks if not faults.has_check_failed(check)]
     removed_machines = faults.list_removed_after_power_off()
     if assumed_to_pass and removed_machines:

@@ -19,7 +19,7 @@ from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.library.results import Finding, GuardError, Result
 from guards.library.sources import flatten_objects
-from guards.shared.check_specs import Check, ObjectCheck, decode_checks
+from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.labels import meets_host_requirement
 from guards.shared.messages.text import printable
 from workflows.library.runs import RunError, resolve_target, translate_errors
@@ -68,7 +68,7 @@ def evaluate_check(
         site = as_exportable_site(site)
         parameters = resolve_target(site, cluster, parameters=None, namespace=None).parameters
         cluster_entry = find_cluster_entry(site, parameters)
-        check, object_check = _find_cel_check(name, decode_checks(parameters.checks))
+        check, object_check = _find_cel_check(name, parameters.checks)
 
         now = ServerClock().now() if at is None else require_utc_time("at", at)
         client = _SuppliedObjects(objects, now)

@@ -23,7 +23,7 @@ from subprocess import TimeoutExpired
 from types import MappingProxyType
 from typing import NamedTuple
 
-from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import HooksByPool, Phase, select_hook_names
 from guards.shared.messages.text import short_repr
 from workflows.library.runs import RunError
 from workflows.library.simulation.arguments import require_known
@@ -54,11 +54,11 @@ class SimulatedHooks:
     """Calls the hooks of a simulated run, and records each attempt in `calls`."""
 
     def __init__(
-        self, site: Site, hooks_parameter: str, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
+        self, site: Site, by_pool: HooksByPool, stand_ins: Mapping[str, Callable[..., object]], execute: Collection[str]
     ) -> None:
         self._site = site
         self.calls: list[HookCall] = []
-        self.hooks_by_key = _select_run_hooks(site, hooks_parameter)  # in the order in which they run
+        self.hooks_by_key = _select_run_hooks(site, by_pool)  # in the order in which they run
         self._stand_ins: dict[HookKey, Callable[..., object]] = {}
         self._keys_to_execute: set[HookKey] = set()
         self._register_stand_ins(stand_ins)
@@ -199,11 +199,11 @@ class SimulatedHooks:
         return HookOutcome(hook_result.exit_code, error=error)
 
 
-def _select_run_hooks(site: Site, hooks_parameter: str) -> dict[HookKey, Hook]:
+def _select_run_hooks(site: Site, by_pool: HooksByPool) -> dict[HookKey, Hook]:
     """Return the hooks of the config that the run parameter `hooks` lists."""
     hooks = {}
     for phase in Phase:
-        names = select_hook_names(hooks_parameter, phase, parse_hooks(hooks_parameter))
+        names = select_hook_names(by_pool, phase, by_pool.keys())
         for hook in site.hooks_in(phase):
             if hook.name in names:
                 hooks[HookKey(phase, hook.name)] = hook

@@ -17,7 +17,7 @@ from guards.library.arguments import RunParameters
 from guards.library.results import to_public_findings
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
@@ -108,7 +108,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         simulated_hooks = SimulatedHooks(
             site, simulated_parameters.hooks, stand_ins=hooks or {}, execute=hooks_to_execute
         )
-        injector = FaultInjector(world, decode_checks(simulated_parameters.checks), faults)
+        injector = FaultInjector(world, simulated_parameters.checks, faults)
         approval_delay = None if approve_after is None else require_duration("approve_after", approve_after)
         environment = _TestEnvironment(
             world=world, hooks=simulated_hooks, faults=injector, approval_delay=approval_delay

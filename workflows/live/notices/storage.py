@@ -19,8 +19,8 @@ from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
 from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
 from guards.shared.messages.text import printable
-from guards.shared.preconditions import Probe, parse_probes
-from guards.shared.storage import StorageEntry, parse_storage
+from guards.shared.preconditions import Probe
+from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import ReplicaShortage, copies_of
 from workflows.live.insight import Insight, Level, notice_from_finding
@@ -37,7 +37,7 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
     """
     target = situation.poll.snapshot.cluster
     workload = WorkloadCluster(target.namespace, target.name, make_secret_reader(cluster, situation.run_namespace))
-    for entry in parse_storage(situation.poll.parameters.storage):
+    for entry in situation.poll.parameters.storage:
         try:
             with workload.session(KUBECONFIGS_SECRET, CHECK_TIMEOUT_SECONDS) as client:
                 missing = copies_of(entry, client).replica_shortages
@@ -115,7 +115,7 @@ def _volume_outcomes(
     from guards.probes.prober import Prober
 
     poll = situation.poll
-    is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in parse_probes(poll.parameters.preconditions)
+    is_enabled = poll.parameters.enforce and Probe.LOCAL_VOLUMES in poll.parameters.preconditions.probes
     if situation.active_run or not situation.mode.has_template or not is_enabled:
         return
 

@@ -24,7 +24,6 @@ from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.admission import SCALE_DOWN_STEP_LABEL
 from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
-from guards.shared.storage import parse_storage
 from guards.shared.values import Ready
 from guards.shared.versions import scan_version
 from workflows.live.insight import Insight, sort_by_severity
@@ -171,7 +170,7 @@ def _summarize_safeguards(situation: Situation) -> Safeguards | None:
         tries_hooks=situation.mode.has_hook_trials,
         can_check_hosts=any(pool.infrastructure_provider in INVENTORY_READERS for pool in snapshot.pools),
     )
-    storage = (f"{entry.kind} (disks {entry.disks})" for entry in parse_storage(installed.storage))
+    storage = (f"{entry.kind} (disks {entry.disks})" for entry in installed.storage)
     return Safeguards(off=disabled_keys, storage=tuple(storage))
 
 

@@ -34,7 +34,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated, names_with_verb
 from guards.parameters import Scope
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy
 from guards.shared.values import Ready
 
@@ -67,7 +67,7 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
     """Return the checks that are left to the successor, because the machine that goes may be why they fail."""
     if is_given_up(poll, removal) and replacements_in_the_way(poll, removal.machines[0]):
-        return list(decode_checks(poll.parameters.checks))
+        return list(poll.parameters.checks)
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
     return []

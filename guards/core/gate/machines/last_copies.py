@@ -35,7 +35,7 @@ from guards.core.poll import Poll, find_unavailable_machines, is_available, is_r
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
-from guards.shared.storage import Disks, parse_storage
+from guards.shared.storage import Disks
 from guards.shared.values import Ready
 
 RECOVERY_PERIOD = timedelta(minutes=5)
@@ -198,7 +198,7 @@ def may_hold_data_reason(poll: Poll, machine: Machine) -> str:
 
 def hosts_keep_disks(poll: Poll) -> bool:
     """Return whether a host brings its data disks along to its next machine, even one that never becomes Ready."""
-    return any(entry.disks is Disks.KEPT for entry in parse_storage(poll.parameters.storage))
+    return any(entry.disks is Disks.KEPT for entry in poll.parameters.storage)
 
 
 def _pool_has_surplus(poll: Poll, machine: Machine) -> bool:

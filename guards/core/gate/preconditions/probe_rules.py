@@ -10,7 +10,6 @@ from guards.shared.preconditions import (
     PER_MACHINE_PROBES,
     Probe,
     is_waived,
-    parse_probes,
 )
 
 RULES_BY_PROBE: dict[Probe, tuple[RuleId, ...]] = {
@@ -50,7 +49,7 @@ def probe_for_template_rules(parameters: Parameters, probes: Collection[Probe]) 
     Those rules have no probe of their own. The `talosctl` probe includes them. If it is off, they are added to the
     `references` or `images` probe, whichever is enabled first.
     """
-    configured_probes = parse_probes(parameters.preconditions)
+    configured_probes = parameters.preconditions.probes
     if Probe.TALOSCTL in probes and Probe.TALOSCTL in configured_probes:
         return None
 

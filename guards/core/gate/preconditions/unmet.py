@@ -17,7 +17,6 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.shared.preconditions import (
     PER_MACHINE_PROBES,
-    parse_probes,
 )
 
 
@@ -66,7 +65,7 @@ def _pool_outcomes(poll: Poll) -> tuple[PreconditionOutcome, ...]:
 def _unevaluated_outcomes(poll: Poll, pools: list[Pool]) -> Iterator[PreconditionOutcome]:
     """Yield an unknown outcome for each pool and each probe without a result, if the run grants permits."""
     grants_permits = poll.parameters.enforce and not poll.run_state.is_read_only
-    for probe in parse_probes(poll.parameters.preconditions):
+    for probe in poll.parameters.preconditions.probes:
         if probe in PER_MACHINE_PROBES:
             continue  # `data_loss_outcomes` reports these
         if grants_permits and probe not in poll.snapshot.probe_results.outcomes_by_probe:
@@ -97,6 +96,6 @@ def are_preconditions_current(poll: Poll) -> bool:
 
     No permit is granted on older results.
     """
-    if not parse_probes(poll.parameters.preconditions):
+    if not poll.parameters.preconditions.probes:
         return True
     return poll.snapshot.probe_results.evaluated_at == poll.now

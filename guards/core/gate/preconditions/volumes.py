@@ -23,7 +23,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
-from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, parse_probes, waiver_instructions
+from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, waiver_instructions
 
 MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
@@ -100,7 +100,7 @@ def data_loss_outcomes(poll: Poll, pool: Pool, machines: Collection[Machine]) ->
         probe_outcomes = poll.snapshot.probe_results.outcomes_by_probe.get(probe)
         if probe_outcomes is not None:
             outcomes += _outcomes_about(pool, names_with_data, probe_outcomes)
-        elif probe in parse_probes(poll.parameters.preconditions) and not poll.run_state.is_read_only:
+        elif probe in poll.parameters.preconditions.probes and not poll.run_state.is_read_only:
             # An enabled probe without a result counts as unknown, except in a read-only CLI command.
             outcomes.append(unevaluated_outcome(probe, pool))
     return outcomes

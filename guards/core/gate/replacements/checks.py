@@ -11,7 +11,7 @@ from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool
 from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Wait
-from guards.shared.check_specs import Check, decode_checks
+from guards.shared.check_specs import Check
 from guards.shared.durations import format_duration
 
 ROUTINE_WAIT_KEY = "routine"
@@ -24,7 +24,7 @@ but its `stableFor` period is not over.
 
 def checks_for_pools(poll: Poll, pool_keys: Collection[str]) -> list[Check]:
     """Return the health checks that apply to any of these pools. A check for an unknown pool applies to all."""
-    checks = decode_checks(poll.parameters.checks)
+    checks = poll.parameters.checks
     if not checks:
         return []
     known_pools = {pool_key_of(pool) for pool in poll.snapshot.pools}

@@ -13,13 +13,12 @@ from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
-from guards.shared.canary import parse_canary
 from guards.shared.durations import format_duration
 
 
 def soak_time(poll: Poll, pool_key: str) -> timedelta:
     """Return the soak time of the pool that `pool_key` identifies, such as `control-plane` or `workers/NAME`."""
-    by_pool = parse_canary(poll.parameters.canary)
+    by_pool = poll.parameters.canary
     settings = by_pool.get(pool_key) or by_pool.get("")  # the empty key holds the default for all pools
     return settings.soak if settings else timedelta(0)
 

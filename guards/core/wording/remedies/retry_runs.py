@@ -47,7 +47,7 @@ from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.preconditions import PER_MACHINE_RULES
-from guards.shared.storage import Disks, parse_storage
+from guards.shared.storage import Disks
 from guards.shared.values import Ready
 
 NO_FAILING_CHECK = "no-failing-check"
@@ -329,7 +329,7 @@ def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
     precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
     copy.
     """
-    storage = parse_storage(poll.parameters.storage)
+    storage = poll.parameters.storage
     wiped_storage_names = {entry.name for entry in storage if entry.disks is Disks.WIPED}
     if not wiped_storage_names:
         return False

@@ -53,7 +53,6 @@ from guards.core.wording.remedies.replace_runs import find_replace_run
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import close_record_remedy
 from guards.parameters import Scope
-from guards.shared.check_specs import decode_checks
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, sort_by_risk
 
 _MAX_ADVISED_MACHINES = 2  # how many get their own remedies, which keeps a message within Argo's limit
@@ -334,7 +333,7 @@ def _records_needing_retry(poll: Poll) -> list[Replacement]:
 
 def _checks_pass(poll: Poll) -> bool:
     """Return whether every health check passes. One without a reading does not."""
-    for check in decode_checks(poll.parameters.checks):
+    for check in poll.parameters.checks:
         reading = poll.snapshot.check_readings.get(check)
         if reading is None or not reading.passing_since:
             return False

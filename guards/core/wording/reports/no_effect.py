@@ -14,8 +14,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.parameters import Scope
 from guards.shared.argo.hooks import pool_name
-from guards.shared.canary import parse_canary, pool_key
-from guards.shared.check_specs import decode_checks
+from guards.shared.canary import pool_key
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import is_waived
 
@@ -65,8 +64,8 @@ def unknown_pool_findings(poll: Poll) -> Iterator[Finding]:
     worker_order_keys = [pool_key(Scope.WORKERS, name) for name in parameters.worker_order]
     keys_by_consequence = {
         "its place in the worker order has no effect": worker_order_keys,
-        "its soak time and approval have no effect": list(parse_canary(parameters.canary)),
-        "its checks apply to all pools": [check.pool for check in decode_checks(parameters.checks)],
+        "its soak time and approval have no effect": list(parameters.canary),
+        "its checks apply to all pools": [check.pool for check in parameters.checks],
     }
 
     worker_pool_names = [pool.name for pool in poll.snapshot.pools_in_scope(Scope.WORKERS)]

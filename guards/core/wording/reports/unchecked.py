@@ -6,7 +6,7 @@ from guards.core.gate.preconditions.unmet import precondition_outcomes
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.shared.preconditions import Probe, parse_probes
+from guards.shared.preconditions import Probe
 
 WARNING_KEY = "warning"
 
@@ -35,7 +35,7 @@ def unchecked_finding(poll: Poll, outcome: PreconditionOutcome) -> Finding | Non
 
 def disabled_probes(poll: Poll) -> list[Probe]:
     """Return the precondition probes that are not enabled for this run and have no results."""
-    enabled = parse_probes(poll.parameters.preconditions)
+    enabled = poll.parameters.preconditions.probes
     evaluated = poll.snapshot.probe_results.outcomes_by_probe
     # The storage probe has no switch under `preconditions`: any entry under `storage` enables it.
     excluded = {*enabled, *evaluated, Probe.STORAGE}

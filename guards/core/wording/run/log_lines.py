@@ -3,7 +3,7 @@
 from guards.core.poll import Poll
 from guards.core.rollout.rules.counts import count_budgets
 from guards.core.verdict import Finding, Verdict
-from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import MACHINE_WEIGHT
 from guards.shared.values import Ready
 
@@ -38,9 +38,8 @@ def weighted_progress(poll: Poll) -> tuple[int, int]:
     therefore counts as MACHINE_WEIGHT units. For a finished machine, the units that its pods have added are subtracted.
     """
     done, total = count_progress(poll)
-    hooks_json = poll.parameters.hooks
-    pool_keys = parse_hooks(hooks_json)
-    hook_pods = sum(len(select_hook_names(hooks_json, phase, pool_keys)) for phase in Phase)
+    hooks = poll.parameters.hooks
+    hook_pods = sum(len(select_hook_names(hooks, phase, hooks.keys())) for phase in Phase)
     finished_machine_weight = max(MACHINE_WEIGHT - MAX_PODS_PER_MACHINE - hook_pods, 0)
     return done * finished_machine_weight, total * MACHINE_WEIGHT
 

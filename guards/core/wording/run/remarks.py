@@ -34,7 +34,7 @@ from guards.core.wording.reports.unchecked import unchecked_preconditions
 from guards.parameters import SCOPES
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, Risk
-from guards.shared.windows import parse_windows, upcoming_occurrences
+from guards.shared.windows import upcoming_occurrences
 
 COMPARE_CLOCKS = Remedy(
     "compare the clocks of the management cluster (chronyc tracking, talosctl time)", command="", loss=Risk.NOTHING
@@ -157,7 +157,7 @@ def _snapshot_remarks(poll: Poll) -> Iterator[Finding]:
 
 def _window_remarks(poll: Poll) -> Iterator[Finding]:
     """In watch mode, report a rollout outside the maintenance windows. The run cannot stop it."""
-    windows = parse_windows(poll.parameters.windows)
+    windows = tuple(poll.parameters.windows)
     now = poll.snapshot.server_time
     if not windows or poll.parameters.enforce:
         return

@@ -25,7 +25,6 @@ from guards.core.wording.reports.storage_setup import upcoming_storage_failures
 from guards.core.wording.reports.unchecked import disabled_probes
 from guards.parameters import Scope, required_condition_types
 from guards.shared.canary import pool_key
-from guards.shared.check_specs import decode_checks
 from guards.shared.durations import format_duration
 
 _MAX_REASONS_PER_POOL = 3
@@ -121,7 +120,7 @@ def _storage_warning(poll: Poll) -> list[str]:
     In such a pool, Cluster API removes the next machine as soon as the new Node is Ready. A pool is assumed to wait
     for storage if it has readiness requirements or a health check, or if the run requires a condition of the workers.
     """
-    checked_pool_keys = {check.pool for check in decode_checks(poll.parameters.checks)}
+    checked_pool_keys = {check.pool for check in poll.parameters.checks}
     unchecked_pool_names = []
     for pool in poll.pools:
         if pool.scope is not Scope.WORKERS or pool.has_readiness_requirements:

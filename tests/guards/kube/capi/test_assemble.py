@@ -18,6 +18,7 @@ from guards.kube.capi.rows import (
     parse_machine_set,
     parse_talos_config,
 )
+from guards.parameters import parse_required_conditions
 from tests.support.kube.wire import (
     before_the_upgrade,
     cluster,
@@ -279,7 +280,9 @@ def test_snapshot_records_a_machines_in_place_update_its_addresses_and_its_unmet
         {"type": "Hostname", "address": "w-1"},
         {"type": "InternalIP", "address": "10.0.0.1"},
     ]
-    found = assemble_snapshot(replace(rows(), machines=(parse_machine(wire, version, ("Settled",)),)), NOW).machines[0]
+    found = assemble_snapshot(
+        replace(rows(), machines=(parse_machine(wire, version, parse_required_conditions("Settled")),)), NOW
+    ).machines[0]
     assert "update-in-progress" in found.in_place_update_message
     assert (found.hostnames, found.addresses, found.unmet_condition_messages) == (
         ("w-1",),

@@ -12,7 +12,7 @@ from guards.kube.capi.conditions import MAX_CAUSE_CHARS
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.redaction import redact_config
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set
-from guards.parameters import Scope
+from guards.parameters import Scope, parse_required_conditions
 from tests.guards.kube.capi.test_snapshot import BOTH, NOW, rows
 from tests.support.kube.wire import (
     before_the_upgrade,
@@ -130,7 +130,7 @@ def test_configuration_values_are_redacted_from_bootstrap_error_messages(message
         "NodeReady": ("True", "NodeReady", ""),
     }
     for wire in (unprovisioned("v1beta2", **conditions), reporting(machine(), "v1beta2", **conditions)):
-        row = parse_machine(wire, "v1beta2", ("Ready", "BootstrapConfigReady"))
+        row = parse_machine(wire, "v1beta2", parse_required_conditions("Ready,BootstrapConfigReady"))
         assert message[:7] in row.not_ready_message
         assert secret not in repr(assemble_snapshot(rows("v1beta2", machines=(row,)), NOW))
     provider = reporting(

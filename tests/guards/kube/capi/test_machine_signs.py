@@ -9,6 +9,7 @@ from guards.kube.capi.conditions import Condition
 from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import ParsedMachine, parse_machine
 from guards.kube.fields import Owner
+from guards.parameters import parse_required_conditions
 from guards.shared.values import Ready, Reference
 from tests.support.kube.wire import (
     HEALTHY,
@@ -90,7 +91,9 @@ def test_reason_and_message_of_the_deleting_condition_are_reported_only_for_a_ma
 
 def test_condition_message_is_truncated_to_200_characters() -> None:
     unmet = with_message("Settled", "False", "", LONG)
-    assert parse_machine(unmet, "v1beta2", ("Settled",)).unmet_condition_messages == (f"Settled is False: {CUT}",)
+    assert parse_machine(unmet, "v1beta2", parse_required_conditions("Settled")).unmet_condition_messages == (
+        f"Settled is False: {CUT}",
+    )
     awaited = with_message("NodeHealthy", "Unknown", "", LONG)
     del awaited["status"]["nodeRef"]
     assert parse_machine(awaited, "v1beta2").waiting_for_node_message == CUT
@@ -195,7 +198,11 @@ def test_v1beta2_infrastructure_ready_condition_takes_precedence_over_the_deprec
 @BOTH
 @pytest.mark.parametrize(("kind", "status"), [("Paused", "True"), ("Paused", "False"), ("StorageSettled", "True")])
 def test_pause_and_required_conditions_give_their_transition_time(version: str, kind: str, status: str) -> None:
-    row = parse_machine(machine(version, seen={**HEALTHY, kind: (status, "Reason")}), version, ("StorageSettled",))
+    row = parse_machine(
+        machine(version, seen={**HEALTHY, kind: (status, "Reason")}),
+        version,
+        parse_required_conditions("StorageSettled"),
+    )
     assert (row.conditions_changed_at, row.has_paused_condition) == (CREATED, (kind, status) == ("Paused", "True"))
 
 

@@ -9,6 +9,7 @@ from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_talos_config
 from guards.kube.errors import Malformed
+from guards.parameters import parse_required_conditions
 from guards.shared.values import Ready
 from tests.support.kube.wire import (
     HEALTHY,
@@ -78,7 +79,7 @@ def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(v
     wire = machine(version, seen=seen)
     new = wire["status"]["conditions"] if version == "v1beta2" else wire["status"]["v1beta2"]["conditions"]
     next(one for one in new if one["type"] == "Quiet")["message"] = "3 volumes\nleft"
-    row = parse_machine(wire, version, ("Settled", "Quiet", "Asked", "Absent"))
+    row = parse_machine(wire, version, parse_required_conditions("Settled,Quiet,Asked,Absent"))
     assert row.unmet_condition_messages == (
         "Quiet is False: Resync: 3 volumes left",
         "Asked is Unknown",
@@ -90,7 +91,9 @@ def test_required_machine_condition_is_unmet_if_it_is_false_unknown_or_missing(v
 @BOTH
 def test_legacy_v1beta1_condition_does_not_satisfy_the_required_conditions_parameter(version: str) -> None:
     wire = before_the_upgrade(machine(version))
-    assert parse_machine(wire, version, ("NodeHealthy",)).unmet_condition_messages == ("NodeHealthy is missing",)
+    assert parse_machine(wire, version, parse_required_conditions("NodeHealthy")).unmet_condition_messages == (
+        "NodeHealthy is missing",
+    )
 
 
 @BOTH

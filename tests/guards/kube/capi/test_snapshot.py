@@ -13,7 +13,7 @@ from guards.kube.capi.health_checks import parse_health_check
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import parse_control_plane, parse_deployment, parse_machine_set
 from guards.kube.capi.templates import template_fingerprint
-from guards.parameters import Scope
+from guards.parameters import Scope, parse_required_conditions
 from guards.shared.values import Ready, Reference
 from tests.support.kube.wire import (
     cluster,
@@ -41,7 +41,7 @@ def rows(version: str, *machines: dict[str, Any], **more: Any) -> ParsedObjects:
         control_plane=parse_control_plane(control_plane(), "v1alpha3"),
         deployments=(parse_deployment(deployment(version), version),),
         machine_sets=(parse_machine_set(machine_set(version), version),),
-        machines=tuple(parse_machine(one, version, ("Settled",)) for one in machines),
+        machines=tuple(parse_machine(one, version, parse_required_conditions("Settled")) for one in machines),
         talos_config_hashes={},
         source_templates={},
     )

@@ -11,7 +11,7 @@ import uuid
 from datetime import datetime, timedelta
 
 from guards.shared.argo.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, Phase, encode_hook_inputs
-from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage, storage_step_inputs
+from guards.shared.storage import Disks, StorageEntry, StorageKind, storage_step_inputs
 from guards.storage.receipt import Receipt
 from workflows.manifests.argo.rounds import MAX_BATCH_DEPTH, ROUNDS_PER_BATCH
 
@@ -146,15 +146,13 @@ class LongRun:
         return f"{self._done + 1};{values['machine']};workers/{self.pool};become-available;;{self._before(values)}"
 
     def _before(self, values: dict) -> str:
-        return encode_hook_inputs(dict.fromkeys(self.before, values), storage_step_inputs(encode_storage([ROOK]), {}))
+        return encode_hook_inputs(dict.fromkeys(self.before, values), storage_step_inputs([ROOK], {}))
 
     def _after(self, values: dict, receipt: str) -> str:
         values = values | {"successor": f"{self.pool}-x2nrj-{self._suffix()}", "successor_node": self._node()}
         skip = f"capi-rollout gate skip-hooks --cluster {self.cluster} --machine {values['machine']}"
         storage = {GONE_AT_INPUT: self.now.isoformat(), SKIP_COMMAND_INPUT: skip, "prepared": receipt}
-        return encode_hook_inputs(
-            dict.fromkeys(self.after, values), storage_step_inputs(encode_storage([ROOK]), storage)
-        )
+        return encode_hook_inputs(dict.fromkeys(self.after, values), storage_step_inputs([ROOK], storage))
 
     def _receipt(self, values: dict) -> str:
         record = {"fsid": self.fsid, "osds": [self._uuid() for _ in range(OSDS)], "hosts": [values["node"]]}

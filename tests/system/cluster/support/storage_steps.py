@@ -9,7 +9,7 @@ from ci.cluster.settings import API_PORT, NODE_IP
 from guards.core.rounds import HookRun
 from guards.kube.argo.hooks import read_hook_runs
 from guards.shared.argo.hooks import Phase, encode_hook_inputs
-from guards.shared.storage import StorageEntry, encode_storage, storage_step_inputs
+from guards.shared.storage import StorageEntry, storage_step_inputs
 from guards.shared.workload_access import AccessRule
 from tests.system.cluster.gate.support.lab import CLUSTER, ENDED
 from tests.system.cluster.support.management import Management, Object, Run, wait_for
@@ -61,7 +61,7 @@ class Steps:
     def run(self, phase: Phase, **values: str) -> tuple[HookRun, int]:
         """Run a phase's template for a machine without a Node. Return what a run would read, and the number of pods."""
         values |= {"cluster": CLUSTER, "namespace": self.namespace, "machine": "old"}
-        call = encode_hook_inputs({self.entry.name: values}, storage_step_inputs(encode_storage([self.entry]), {}))
+        call = encode_hook_inputs({self.entry.name: values}, storage_step_inputs([self.entry], {}))
         step = {
             "name": "call",
             "template": phase.template,

@@ -39,7 +39,8 @@ def test_configured_maintenance_windows_are_passed_to_workflow_steps_and_to_the_
     assert read_site_values(format_site_values(found)) == {"": told}
     assert found.parameters_of("default", "homelab") == told
     assert (
-        read_parameters({"clusterName": "homelab", "siteValues": format_site_values(found)}).windows == told["windows"]
+        read_parameters({"clusterName": "homelab", "siteValues": format_site_values(found)}).windows.text
+        == told["windows"]
     )
 
 

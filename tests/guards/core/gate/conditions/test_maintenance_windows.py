@@ -22,6 +22,7 @@ from guards.core.observations import ClockRecord
 from guards.core.rounds import Preparation
 from guards.shared.check_specs import encode_checks
 from guards.shared.messages.remedies import Risk
+from guards.shared.windows import parse_windows
 from tests.support.core.builders import NOON, after
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, pool_of
@@ -125,7 +126,7 @@ def test_remedies_for_too_short_windows_are_to_lengthen_them_or_to_discard_the_m
 
 def test_unknown_time_zone_is_reported_by_name():
     poll, pool = workers("13:00 1h")
-    parameters = poll.parameters.model_copy(update={"windows": "13:00 1h Mars/Olympus"})
+    parameters = poll.parameters.model_copy(update={"windows": parse_windows("13:00 1h Mars/Olympus")})
     (finding,) = window_holds(replace(poll, parameters=parameters), pool)
     assert "(Mars/Olympus) is unknown" in finding.text
     assert "tzdata" in finding.text_with_remedies
