@@ -8,11 +8,8 @@ from collections.abc import Callable
 from tests.meta.bench.backstop import backstop
 from tests.meta.bench.checks import checks
 from tests.meta.bench.fleet import fleet
-from tests.meta.bench.manifests import manifests
-from tests.meta.bench.plans import plans
 from tests.meta.bench.programs import programs
 from tests.meta.bench.rehearsals import rehearsals
-from tests.meta.bench.simulations import simulations
 from tests.meta.bench.size import size
 from tests.meta.bench.table import Row, Sizes
 from tests.meta.bench.watching import watching
@@ -22,7 +19,7 @@ def bench(sizes: Sizes, show: Callable[[Row], object]) -> None:
     """Run all benchmarks, and pass each row to `show` as soon as it is measured."""
 
     def compute() -> None:
-        for part in (programs, rehearsals, simulations, fleet, checks, manifests, plans, size, backstop):
+        for part in (programs, rehearsals, fleet, checks, size, backstop):
             for row in part(sizes):
                 show(row)
 

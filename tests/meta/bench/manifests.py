@@ -1,11 +1,8 @@
-"""GitOps trees of any size, in the layouts that large repositories have, and the time that `verify` takes on them."""
+"""GitOps trees of any size, in the layouts that large repositories have."""
 
-from collections.abc import Callable, Iterator
-from pathlib import Path
-from tempfile import TemporaryDirectory
+from collections.abc import Callable
 
-from tests.meta.bench.table import Row, Sizes, python
-from tests.support.verify.trees import CLUSTER, application, flux, written
+from tests.support.verify.trees import CLUSTER, application, flux
 
 Files = dict[str, str]
 MACHINES = {"lab/all.yaml": CLUSTER, "flux/lab.yaml": flux("lab", "./lab")}
@@ -61,14 +58,3 @@ def clusters(count: int) -> Files:
 
 
 LAYOUTS: tuple[Callable[[int], Files], ...] = (one_folder, bases, kustomizations, applications, clusters)
-
-
-def manifests(sizes: Sizes) -> Iterator[Row]:
-    few, many = (_seconds(one_folder(count), sizes) for count in (sizes.manifests // 10, sizes.manifests))
-    yield Row(f"verify, {sizes.manifests // 10} files in one Flux Kustomization", f"{few:.2f} s")
-    yield Row(f"  {sizes.manifests} files", f"{many:.2f} s = {many / few:.1f}x", "10x")
-
-
-def _seconds(files: Files, sizes: Sizes) -> float:
-    with TemporaryDirectory() as folder:
-        return python("-m", "workflows", "verify", str(written(Path(folder), files)), times=sizes.times)

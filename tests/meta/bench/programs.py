@@ -1,6 +1,4 @@
-"""Benchmark the startup time of a workflow step and of the `export` command, and the size of the
-image's dependencies.
-"""
+"""Benchmark the startup time of a workflow step, and the size of the image's dependencies."""
 
 import re
 from collections.abc import Iterator
@@ -13,15 +11,12 @@ from tests.meta.bench.table import ROOT, Row, Sizes, python
 BARE = ("-c", "pass")
 STEP = ("-m", "guards", "--help")
 """The command for timing a step's startup. `--help` imports everything that a monitoring step needs."""
-HERA = ("-c", "import hera.workflows")
-EXPORT = ("-m", "workflows", "export", "--check")
 
 
 def programs(sizes: Sizes) -> Iterator[Row]:
-    bare, step, hera, export = (python(*command, times=sizes.times) for command in (BARE, STEP, HERA, EXPORT))
+    bare, step = (python(*command, times=sizes.times) for command in (BARE, STEP))
     yield Row("start of a step: interpreter and imports", f"{step:.2f} s = {step / bare:.0f}x bare python", "0.3 s")
     yield Row("dependencies in the image, without byte code", f"{megabytes():.0f} MB", "135 MB")
-    yield Row("export --check", f"{export:.2f} s = {export / hera:.2f}x import hera", "1.2x")
 
 
 def megabytes() -> float:

@@ -41,10 +41,6 @@ class Sizes(NamedTuple):
     changes: int = 12
     storm: float = 15
     """Seconds for which API requests are measured while the cluster's objects change constantly."""
-    manifests: int = 5_000
-    """The number of files in the larger tree for the verify benchmark."""
-    planned: int = 20_000
-    """The number of files in the larger tree for the benchmark of `plan --git`."""
     probed: tuple[int, int] = (60, 600)
     """The machines of the two clusters whose preconditions are evaluated, in multiples of 30."""
     clusters: tuple[int, int] = (10, 100)
@@ -69,13 +65,13 @@ def python(*arguments: str, times: int) -> float:
     """Run Python with these arguments `times` times and return the minimum CPU seconds. Raises CalledProcessError."""
     taken = []
     for _ in range(times):
-        before = _ended()
+        before = children_cpu_seconds()
         subprocess.run([sys.executable, *arguments], cwd=ROOT, capture_output=True, check=True)
-        taken.append(_ended() - before)
+        taken.append(children_cpu_seconds() - before)
     return min(taken)
 
 
-def _ended() -> float:
+def children_cpu_seconds() -> float:
     """Return the total CPU seconds of all finished child processes."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime

@@ -19,8 +19,6 @@ SMALL = Sizes(
     pause=0.1,
     changes=1,
     storm=0.2,
-    manifests=10,
-    planned=50,
     probed=(30, 30),
     clusters=(1, 2),
 )
@@ -28,8 +26,7 @@ SMALL = Sizes(
 
 @pytest.mark.deep
 def test_every_benchmark_row_has_a_measurement(monkeypatch: pytest.MonkeyPatch) -> None:
-    for large in ("STEP", "HERA", "EXPORT"):  # other tests run these
-        monkeypatch.setattr(programs, large, programs.BARE)
+    monkeypatch.setattr(programs, "STEP", programs.BARE)  # other tests start a step
     rows: list[Row] = []
     bench(SMALL, rows.append)
     for row in rows:

@@ -1,0 +1,129 @@
+"""`scripts/bench --interfaces [CHECKOUT]`: time every command and public function, and print a Markdown table.
+
+Each runs on a small input and on one that is ten times as large. The inputs and the lab always come from this
+checkout, so the figures of two checkouts can be compared. `commands` and `functions` list the rows.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from ci.cluster.settings import BIN
+from tests.meta.bench.interfaces import commands, functions
+from tests.meta.bench.interfaces.commands import Command
+from tests.meta.bench.interfaces.inputs import write_inputs
+from tests.meta.bench.interfaces.lab import Lab, end_runs, lab, passing_drills
+from tests.meta.bench.table import ROOT, children_cpu_seconds
+from tests.support.status.world import RUN
+
+
+class Size(NamedTuple):
+    clusters: int
+    machines: int
+    files: int
+
+
+SMALL, LARGE = Size(clusters=10, machines=7, files=200), Size(clusters=100, machines=70, files=2000)
+IMPORT_EVERYTHING = """
+import contextlib, importlib, pkgutil, guards, workflows
+for package in (guards, workflows):
+    for module in pkgutil.walk_packages(package.__path__, package.__name__ + "."):
+        with contextlib.suppress(ImportError):
+            importlib.import_module(module.name)
+"""
+
+
+class Timing(NamedTuple):
+    seconds: float
+    cpu_seconds: float
+    requests: int = 0
+
+    def __str__(self) -> str:
+        return f"{_duration(self.seconds)} | {_duration(self.cpu_seconds)} | {self.requests or ''}"
+
+
+class Stopwatch(NamedTuple):
+    checkout: Path
+    folder: Path
+    site: Lab
+
+    def python(self, *arguments: str, folder: str = "", exit_code: int = 0) -> tuple[Timing, str]:
+        """Run the checkout's code once, and return its timing and its output."""
+        environment = os.environ | {
+            "PYTHONPATH": str(self.checkout),
+            "PYTHONDONTWRITEBYTECODE": "",
+            "PYTHONPYCACHEPREFIX": str(ROOT / "build/bytecode"),  # the checkout may be read-only
+            "KUBECONFIG": str(self.site.kubeconfig),
+            "KUBECACHEDIR": str(self.folder / "kubectl"),
+            "ARGO_SERVER": "",
+            "CAPI_ROLLOUT_TALOSCTL": "off",
+            "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}",
+        }
+        command = [sys.executable, "-P", *arguments]
+        requests, used, began = self.site.requests(), children_cpu_seconds(), time.perf_counter()
+        done = subprocess.run(
+            command, cwd=self.folder / folder, env=environment, capture_output=True, text=True, check=False
+        )
+        seconds, cpu_seconds = time.perf_counter() - began, children_cpu_seconds() - used
+        assert done.returncode == exit_code, f"{arguments}: {done.returncode}\n{(done.stdout + done.stderr)[-3000:]}"
+        return Timing(seconds, cpu_seconds, self.site.requests() - requests), done.stdout
+
+    def fastest(self, *arguments: str, folder: str = "", exit_code: int = 0, repeats: int) -> Timing:
+        samples: list[Timing] = []
+        while len(samples) < repeats and sum(sample.seconds for sample in samples) < functions.ENOUGH_SECONDS:
+            samples.append(self.python(*arguments, folder=folder, exit_code=exit_code)[0])
+        return min(samples)
+
+    def commands(self, *rows: Command) -> Iterator[tuple[str, Timing]]:
+        for row in rows:
+            words, comma, remark = row.name.partition(",")
+            repeats = functions.REPEATS if row.is_repeatable else 1
+            options = {"folder": row.folder, "exit_code": row.exit_code, "repeats": repeats}
+            yield f"`{words}`{comma}{remark}", self.fastest("-m", "workflows", *row.words, **options)
+
+    def functions(self, machines: int) -> Iterator[tuple[str, Timing]]:
+        _, output = self.python(functions.__file__, str(machines), RUN)
+        for name, *seconds in map(json.loads, output.splitlines()):
+            yield f"`{name}()`", Timing(*seconds)
+
+
+def measure(checkout: Path, folder: Path, size: Size) -> Iterator[tuple[str, Timing]]:
+    folder.mkdir()
+    write_inputs(folder, *size)
+    with lab(folder, size.clusters, size.machines) as site:
+        watch = Stopwatch(checkout, folder, site)
+        watch.python("-c", IMPORT_EVERYTHING)  # writes the bytecode
+        yield "`import hera.workflows`", watch.fastest("-c", "import hera.workflows", repeats=functions.REPEATS)
+        yield from watch.commands(*commands.OFFLINE, *commands.INSTALLING, *commands.INSTALLED)
+        with passing_drills(site):
+            yield from watch.commands(commands.DRILL)
+            yield from watch.functions(size.machines)
+        yield from watch.commands(*commands.WITH_A_RUN)
+        end_runs(site)
+        yield from watch.commands(commands.UNINSTALL)
+
+
+def _duration(seconds: float) -> str:
+    return f"{seconds:.2f} s" if seconds >= 0.1 else f"{seconds * 1000:.0f} ms"
+
+
+def main(checkout: Path = ROOT) -> None:
+    timings: dict[str, list[Timing]] = {}
+    with TemporaryDirectory() as folder:
+        for size in (SMALL, LARGE):
+            for name, timing in measure(checkout.absolute(), Path(folder, str(size.clusters)), size):
+                print(f"{size.clusters} clusters: {name} | {timing}", file=sys.stderr, flush=True)
+                timings.setdefault(name, []).append(timing)
+    print("| | Small | CPU | Requests | Large | CPU | Requests |\n|---|---|---|---|---|---|---|")
+    for name, (small, large) in timings.items():
+        print(f"| {name} | {small} | {large} |")
+
+
+if __name__ == "__main__":
+    main(*map(Path, sys.argv[1:]))
