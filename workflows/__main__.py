@@ -1,12 +1,19 @@
 """The CLI's entry point: `capi-rollout COMMAND`, or `python -m workflows COMMAND` in a clone."""
 
+import atexit
+import gc
 import sys
 
 from workflows.terminal import streams
 
+_ALLOCATIONS_BETWEEN_COLLECTIONS = 200_000  # Python's default is 700 or 2,000
+
 
 def main() -> None:
     """Run the CLI. A full disk, a closed pipe, a bad path or Ctrl-C ends it without a traceback."""
+    # Imports and API objects leave little garbage, and searching for it would take a quarter of a command's time.
+    gc.set_threshold(_ALLOCATIONS_BETWEEN_COLLECTIONS)
+    atexit.register(gc.freeze)  # the interpreter's last collections then have nothing to search
     try:
         with streams.detect_write_errors():
             _run_app()
