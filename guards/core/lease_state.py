@@ -31,7 +31,7 @@ _BUDGET_PERIOD = timedelta(hours=24)  # a reboot or delete counts against `maxRe
 # The bytes that the Lease has for a run's status message, the commands that pause the rollout, and its findings.
 MAX_SENTENCE_BYTES = 4_000
 MAX_COMMANDS_BYTES = 8_000
-MAX_CAUSES_BYTES = 6_000
+MAX_CAUSES_BYTES = 7_000
 
 
 class Action(StrEnum):

@@ -18,7 +18,6 @@ from guards.shared.storage import storage_step_inputs
 
 # The texts of the two remedies after a stop.
 FINISH_MACHINE_TEXT = "finish the current machine only"
-CONTINUE_ROLLOUT_TEXT = "continue the rollout"
 
 
 def describe_unfinished_steps(

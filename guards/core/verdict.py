@@ -16,6 +16,8 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Annotated
 
+from pydantic import TypeAdapter
+
 from guards.exits import Exit
 from guards.shared.argo.step_names import RULE_KEY_PREFIX
 from guards.shared.messages import sentences
@@ -86,6 +88,9 @@ class Finding:
         """The name of the Machine that is the subject, or ""."""
         kind, _, name = self.subject.partition(" ")
         return name if kind == "Machine" else ""
+
+
+_FINDINGS = TypeAdapter(list[Finding], config={"defer_build": True})
 
 
 def with_status(cause: Finding, status: str) -> Finding:
@@ -377,7 +382,7 @@ def _shorten(finding: Finding) -> Finding:
 
 
 def _json_size(findings: list[Finding]) -> int:
-    return len(json.dumps([dataclasses.asdict(finding) for finding in findings]))
+    return len(json.dumps(_FINDINGS.dump_python(findings, mode="json")))
 
 
 def _without_remedy(finding: Finding, dropped: Remedy) -> Finding:

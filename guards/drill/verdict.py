@@ -13,8 +13,8 @@ A *drill* (`parameters.drill`) only tests a run's setup, so it reports the failu
 """
 
 import re
-import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.verdict import Finding, Result
@@ -38,10 +38,12 @@ from guards.shared.argo.trials import (
     Trial,
     TrialMethod,
 )
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.log_tail import flatten_hook_message
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.messages.text import printable
+from guards.shared.runs import RunKind
 from guards.subcommand_parameters import VerdictParameters
 
 POLL_INTERVAL_SECONDS = 2.0
@@ -296,11 +298,11 @@ def _refused_run_finding(workflow: Object, failed_rows: list[DrillRow], paramete
     """Return the finding that ends a real run, which also tells the operator how to start it again."""
     name = parameters.cluster_name
     namespace = parameters.cluster_namespace
-    submit_command = cli_hint("submit", name, namespace, *_submit_flags(workflow))
+    same_run = _repeat_run(workflow, AdvisedRun(name, namespace))
 
     first_failure, *other_failures = failed_rows
     summary = f"{first_failure.item}: {first_failure.seen}"
-    remedies = [safe_remedy("fix the cause", first_failure.next), suggest_rerun(submit_command)]
+    remedies = [safe_remedy("fix the cause", first_failure.next), suggest_rerun(same_run)]
     if other_failures:
         summary += f" ({len(other_failures)} more failed)"
         remedies.append(inspection_remedy("list all failures", cli_hint(DRILL_STEP, name, namespace)))
@@ -319,19 +321,22 @@ def _is_sidecar_trial(parameters: VerdictParameters) -> bool:
     return SIDECAR_TRIAL in hook_names_in_call(parameters.call)
 
 
-def _submit_flags(workflow: Object) -> tuple[str, ...]:
-    """Return the flags with which `submit` repeats this run."""
+def _repeat_run(workflow: Object, plain: AdvisedRun) -> AdvisedRun:
+    """Return `plain` with the arguments of this Workflow."""
     entries = get_list(workflow, "spec", "arguments", "parameters")
     arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
 
     if machine := arguments.get("replaceMachine"):  # any other run would roll out a pending commit
-        return (f"--replace {shlex.quote(machine)}",)
-    flags = [f"--pool {shlex.quote(name)}" for name in arguments.get("pools", "").replace(",", " ").split()]
-    scope = arguments.get("scope")
-    if scope in SCOPES and not flags:
-        flags.append(f"--scope {scope}")
-    flags += [f"--{switch}" for switch in ("acknowledge", "repair") if arguments.get(switch) == "true"]
-
-    machines = arguments.get("repairMachines", "").replace(",", " ").split()
-    flags += [f"--machine {shlex.quote(name)}" for name in machines]
-    return tuple(flags)
+        return replace(plain, kind=RunKind.REPLACE, replaced_machine=machine)
+    pools = tuple(arguments.get("pools", "").replace(",", " ").split())
+    machines = tuple(arguments.get("repairMachines", "").replace(",", " ").split())
+    scope = arguments.get("scope", "")
+    kind = RunKind.RETRY if machines else RunKind.ORDINARY
+    return replace(
+        plain,
+        kind=RunKind.REPAIR if arguments.get("repair") == "true" else kind,
+        scope=scope if scope in SCOPES and not pools else "",
+        pools=pools,
+        machines=machines,
+        acknowledge=arguments.get("acknowledge") == "true",
+    )

@@ -8,7 +8,6 @@ from contextlib import suppress
 
 from guards.core.lease_state import LeaseState, collect_run_metrics
 from guards.core.undone import (
-    CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
     describe_broken_workloads,
     describe_unfinished_steps,
@@ -17,7 +16,7 @@ from guards.core.undone import (
 )
 from guards.core.verdict import Result
 from guards.core.wording.backstop.notices import end_of_run_notice
-from guards.core.wording.commands import format_rerun_flags
+from guards.core.wording.commands import submit_without_a_poll
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.permissions import is_cluster_unlisted
@@ -35,8 +34,8 @@ from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_ending, record_failure_notified
 from guards.runner.revocation import revoke_all
 from guards.runner.session import release_lease
-from guards.shared.messages.cli_hints import cli_hint
-from guards.shared.messages.remedies import inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.cli_hints import cli_hint, runs_namespace_flag
+from guards.shared.messages.remedies import continue_remedy, inspection_remedy, safe_remedy
 from guards.steps.environment import Environment
 
 NOTHING_HELD_MESSAGE = (
@@ -121,9 +120,7 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, resu
     """Add to the result of a stopped run what it has left unfinished, and the commands that finish it."""
     cluster_name = parameters.cluster_name
     namespace = parameters.cluster_namespace
-    namespace_flag = ""
-    if parameters.workflow_namespace != "argo":  # the CLI's default
-        namespace_flag = f"-n {parameters.workflow_namespace}"
+    namespace_flag = runs_namespace_flag(parameters.workflow_namespace)
 
     try:
         replacements = read_gate(environment.cluster, namespace, cluster_name).records.replacements
@@ -148,8 +145,7 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, resu
     if replacements:
         finish_command = cli_hint("stop", cluster_name, namespace, "--after-machine", namespace_flag)
         remedies.append(safe_remedy(FINISH_MACHINE_TEXT, finish_command))
-    submit_command = cli_hint("submit", cluster_name, namespace, format_rerun_flags(parameters), namespace_flag)
-    remedies.append(new_run_remedy(submit_command, text=CONTINUE_ROLLOUT_TEXT))
+    remedies.append(continue_remedy(submit_without_a_poll(parameters)))
     return with_unfinished_steps(result, unfinished_steps, remedies)
 
 

@@ -3,11 +3,13 @@
 import json
 
 import pytest
+from pydantic import TypeAdapter
 
 from guards.core.history import Ended
 from guards.kube.argo.history import read_history
 from guards.kube.lease.annotations import encode_lease_state, parse_lease_state
 from guards.kube.permits import matches_stored_status, parse_gate
+from guards.shared.messages.remedies import Remedy
 from tests.compat.test_stored_state import DEPARTURE, WITH_RECORDS, WITH_RETRIES, at, stored, values
 from tests.support.status.ended import report
 
@@ -15,8 +17,19 @@ ENFORCED = (*WITH_RECORDS, "deadlocked", "last_copy", "retry_offered", "retried"
 RETRY = "capi-rollout submit --cluster homelab --cluster-namespace default --machine a-3"
 
 
+def as_recorded(remedy_or_step):
+    remedy = TypeAdapter(Remedy).validate_python(remedy_or_step | {"start": None})
+    purpose = remedy.purpose.replace("continue", "run")
+    return remedy_or_step | {"text": remedy.last_step.text, "command": remedy.command, "purpose": purpose}
+
+
 def leaves(value, path=""):
-    """Yield each scalar of a JSON value with its path. Paths omit list indexes, because sets have no order."""
+    """Yield each scalar of a JSON value with its path. Paths omit list indexes, because sets have no order.
+
+    An `action` counts as the `command` that it prints, which is how the recordings have it.
+    """
+    if isinstance(value, dict) and "action" in value:
+        value = as_recorded(value)
     if isinstance(value, dict):
         for key, child in value.items():
             yield from leaves(child, f"{path}.{key}")

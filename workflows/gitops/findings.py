@@ -4,6 +4,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from guards.shared.located import SourceLocation
+from guards.shared.messages.advised_runs import AdvisedRun
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
 
@@ -27,6 +28,7 @@ class VerifyFinding:
     subject: str  # `Kind namespace/name`, or the path of a file
     description: str  # the message, with the actual and the expected state
     next_command: str  # safe to paste, because values from the tree are quoted
+    run: AdvisedRun | None = field(default=None, compare=False)  # the run that `next_command` submits, if any
     missing_kind: str = field(default="", compare=False)  # the kind of the object that a dangling reference names
     unchecked_object: str = field(default="", compare=False)
     """The target of a reference, if the finding only says that it may be applied from elsewhere."""

@@ -24,6 +24,7 @@ from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
 from guards.shared.messages import sentences
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import Remedy, Risk, remedy_to_json, sort_by_risk
 from guards.shared.messages.text import split_clauses
@@ -85,6 +86,8 @@ class Insight(BaseModel):
     """Commands to run next."""
     remedies: Remedies = ()
     """What an operator can do, the least destructive first. A run that completes a revert precedes them all."""
+    runs: tuple[AdvisedRun, ...] = Field(default=(), exclude=True)
+    """The runs that it advises, for which `commands` has a line each."""
     headline: str = Field(default="", exclude=True)
     """The first line of `explain` if this notice is the worst. The default is the beginning of `what`."""
     avoid: tuple[str, ...] = Field(default=(), exclude=True)
@@ -109,13 +112,17 @@ class Insight(BaseModel):
     @model_validator(mode="before")
     @classmethod
     def _with_commands(cls, fields: dict[str, Any]) -> dict[str, Any]:
-        """Sort the remedies, and make their commands the default of `commands`."""
+        """Sort the remedies. Unless they are given, derive `commands` and `runs`."""
         remedies = sort_by_risk(_REMEDIES.validate_python(fields.get("remedies", ())))
-        commands: list[str] = []
+        commands = [str(run) for run in fields.get("runs", ())]
         for remedy in remedies:
             commands += remedy.commands
+        runs = tuple(remedy.run for remedy in remedies if remedy.run)
+        return {"commands": tuple(commands), "runs": runs, **fields, "remedies": remedies}
 
-        return {"commands": tuple(commands), **fields, "remedies": remedies}
+    def without_run_commands(self) -> "Insight":
+        submits = {str(run) for run in self.runs}
+        return self.model_copy(update={"commands": tuple(each for each in self.commands if each not in submits)})
 
 
 _REMEDIES = TypeAdapter(tuple[Remedy, ...])
@@ -154,9 +161,12 @@ def sort_by_severity(insights: Iterable[Insight]) -> tuple[Insight, ...]:
 
 def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:
     """Return a CLI command line that selects this Cluster explicitly, so that it works without a config file."""
-    cluster = snapshot.cluster
-    namespace = "" if cluster.namespace == "default" else cluster.namespace  # the default needs no flag
-    return cli_hint(verb, cluster.name, namespace, *flags)
+    return cli_hint(verb, snapshot.cluster.name, namespace_to_name(snapshot), *flags)
+
+
+def namespace_to_name(snapshot: Snapshot) -> str:
+    """Return the Cluster's namespace, or "" if it is the default, which needs no flag."""
+    return "" if snapshot.cluster.namespace == "default" else snapshot.cluster.namespace
 
 
 def format_subject_and_cause(finding: Finding) -> str:

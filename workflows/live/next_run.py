@@ -15,8 +15,10 @@ from guards.core.rollout.rules.outlook import scope_for_next_run, scopes_with_wo
 from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
-from guards.shared.naming import ARGO_NAMESPACE
-from workflows.live.insight import cluster_command
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.cli_hints import runs_namespace_flag
+from guards.shared.runs import RunKind
+from workflows.live.insight import cluster_command, namespace_to_name
 from workflows.live.situation import Situation
 
 
@@ -25,41 +27,44 @@ def cli_command(verb: str, situation: Situation, *flags: str) -> str:
 
     Unlike `cluster_command`, it also names the namespace of the runs if that is not the default.
     """
-    namespace_flag = ""
-    if situation.run_namespace != ARGO_NAMESPACE:
-        namespace_flag = f"-n {situation.run_namespace}"
-    return cluster_command(verb, situation.poll.snapshot, namespace_flag, *flags)
+    return cluster_command(verb, situation.poll.snapshot, runs_namespace_flag(situation.run_namespace), *flags)
 
 
-def submit_command(situation: Situation, scope: Scope = Scope.ALL) -> str:
-    """Return the `submit` command for this Cluster, with `--acknowledge` if an earlier failure requires it.
+def next_run(situation: Situation, scope: Scope = Scope.ALL) -> AdvisedRun:
+    """Return the run to submit for this Cluster. It acknowledges an earlier failure if that is required.
 
-    In a rollout that goes pool by pool, the command names the unfinished pools in place of `scope`.
+    In a rollout that goes pool by pool, it names the unfinished pools in place of `scope`.
     """
     if name := situation.poll.parameters.replace_machine:  # any other run would roll out a pending commit
-        return replace_command(situation, name)
-    flags = [f"--pool {name}" for name in pools_to_resume(situation.poll, situation.request_record)]
-    if scope is not Scope.ALL and not flags:
-        flags.append(f"--scope {scope}")
-    if unacknowledged_failures(situation):
-        flags.append("--acknowledge")
-    return cli_command("submit", situation, *flags, "--watch")
+        return replace_run(situation, name)
+    pools = pools_to_resume(situation.poll, situation.request_record)
+    return replace(
+        _watched_run(situation),
+        scope="" if pools or scope is Scope.ALL else scope,
+        pools=pools,
+        acknowledge=bool(unacknowledged_failures(situation)),
+    )
 
 
-def replace_command(situation: Situation, machine_name: str) -> str:
-    return cli_command("submit", situation, f"--replace {machine_name}", "--watch")
+def replace_run(situation: Situation, machine_name: str) -> AdvisedRun:
+    return replace(_watched_run(situation), kind=RunKind.REPLACE, replaced_machine=machine_name)
 
 
-def continue_command(situation: Situation) -> str:
-    """Return the command that continues a stopped rollout.
+def continuing_run(situation: Situation) -> AdvisedRun:
+    """Return the run that continues a stopped rollout.
 
-    If only the control plane was requested and it is unfinished, the command does not add the workers.
+    If only the control plane was requested and it is unfinished, the run does not add the workers.
     """
     request = situation.request_record.request
     requested_only_control_plane = request is not None and request.requested_scope is Scope.CONTROL_PLANE
     if requested_only_control_plane and Scope.CONTROL_PLANE in scopes_with_work(situation.poll):
-        return submit_command(situation, Scope.CONTROL_PLANE)
-    return submit_command(situation, scope_for_next_run(situation.poll))
+        return next_run(situation, Scope.CONTROL_PLANE)
+    return next_run(situation, scope_for_next_run(situation.poll))
+
+
+def _watched_run(situation: Situation) -> AdvisedRun:
+    snapshot = situation.poll.snapshot
+    return AdvisedRun(snapshot.cluster.name, namespace_to_name(snapshot), situation.run_namespace, watch=True)
 
 
 def unacknowledged_failures(situation: Situation) -> list[Finding]:
@@ -79,10 +84,10 @@ def with_acknowledge_flag(situation: Situation, poll: Poll) -> Poll:
 
 
 def predict_refusals(situation: Situation) -> list[Finding]:
-    """Return why preflight would refuse the run that `submit_command` starts. Empty if it would not."""
+    """Return why preflight would refuse the run that `next_run` returns. Empty if it would not."""
     pools = pools_to_resume(situation.poll, situation.request_record)
     parameters = situation.poll.parameters.with_scope(scope_for_next_run(situation.poll), pools)
-    # `submit_command` adds `--acknowledge` wherever it is needed.
+    # `next_run` acknowledges a failure wherever that is needed.
     poll = _with_parameters(replace(situation.poll, parameters=parameters), acknowledge=True)
     result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
     if result.exit is Exit.DONE:

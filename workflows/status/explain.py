@@ -18,12 +18,17 @@ from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.rollout.tracking.attention import may_need_operator
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.wording.commands import describe_machines
 from guards.core.wording.diagnoses.new_machines import may_come_up
 from guards.core.wording.phrases import join_truncated
 from guards.core.wording.remedies.overdue import remedies_for_wait, undo_hook_remedies
-from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, safe_remedy, sort_by_risk
+from guards.shared.messages.remedies import (
+    Purpose,
+    Remedy,
+    inspection_remedy,
+    safe_remedy,
+    sort_by_risk,
+)
 from guards.shared.messages.sentences import as_sentence
 from guards.shared.messages.text import as_headline, printable, split_clauses
 from workflows.live.base_document import Document
@@ -181,7 +186,7 @@ def _deduplicate_remedies(remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
     distinct: dict[object, Remedy] = {}
     for remedy in sort_by_risk(remedies):
         is_run_advised = any(_is_ordinary_run(earlier) for earlier in distinct.values())
-        is_repeated = any(earlier.start and earlier.command == remedy.command for earlier in distinct.values())
+        is_repeated = any(earlier.start and earlier.action == remedy.action for earlier in distinct.values())
         if is_run_advised and (remedy.purpose is Purpose.RERUN or (is_repeated and _is_ordinary_run(remedy))):
             continue
         distinct.setdefault(_remedy_key(remedy), remedy)
@@ -196,9 +201,9 @@ def _is_ordinary_run(remedy: Remedy) -> bool:
 def _remedy_key(remedy: Remedy) -> object:
     """Return a value that is equal for two remedies that ask the operator to do the same."""
     if remedy.ends_with_a_run:
-        # The run and the CLI may give the same `submit` different flags, so the last command is ignored.
-        return remedy.first, remedy.text
-    return remedy.commands or remedy
+        # The run and the CLI may give the same `submit` different flags, so the run itself is ignored.
+        return remedy.first, remedy.text, remedy.released_pools_text
+    return remedy.actions or remedy
 
 
 def _details_of(notice: Insight) -> list[str]:
@@ -229,7 +234,7 @@ def _usual_remedies(situation: Situation, notices: Sequence[Insight]) -> list[Re
         remedies += _inspection_remedies(situation, _errors_and_warnings(notices))
     poll = situation.poll
     if any(is_down(machine, poll) for machine in find_unavailable_machines(poll.snapshot)):
-        remedies.sort(key=lambda remedy: remedy.text.endswith(CONTINUE_ROLLOUT_TEXT))  # the machine comes first
+        remedies.sort(key=lambda remedy: remedy.purpose is Purpose.CONTINUE)  # the machine comes first
     return remedies
 
 

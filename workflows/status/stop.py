@@ -34,7 +34,7 @@ from workflows.live.edit import update_with_retry
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import cluster_command
 from workflows.live.named_machine import last_named_machine
-from workflows.live.next_run import cli_command, continue_command, replace_command, unacknowledged_failures
+from workflows.live.next_run import cli_command, continuing_run, replace_run, unacknowledged_failures
 from workflows.live.notices.stopped import (
     can_finish_machine,
     finishable_replacements,
@@ -184,14 +184,14 @@ def _gate_advice(situation: Situation, *, is_recorded: bool) -> Iterator[str]:
         yield gate_close_line
     elif name := last_named_machine(situation):
         yield f"To go on with the replacement of {name} alone:"
-        yield f"  {replace_command(situation, name)}"
+        yield f"  {replace_run(situation, name)}"
     elif needs_run or is_recorded:
         state = "The rollout is held, and so is every later commit" if is_recorded else "The rollout is held"
         if not needs_run and any(pool.is_exempt for pool in snapshot.pools):
             yield "The stop holds every later commit to a pool that is not exempt. To end it:"
         else:
             yield f"{state}. To continue it later:"
-        yield f"  {continue_command(situation)}"
+        yield f"  {continuing_run(situation)}"
 
     for pool in pending_pools:
         if pool.is_exempt:

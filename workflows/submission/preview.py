@@ -25,7 +25,6 @@ from guards.core.run_state import RunState
 from guards.core.stops.ending import without_stop_of_run
 from guards.core.stops.pools import format_stop_time, has_lasting_effect, stopped_pools
 from guards.core.stops.runs import submitter_predates_stop
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.wording.phrases import format_count, join_truncated
 from guards.core.wording.remedies.stopped_pools import SUCCESSOR_SPEC_TEXT
 from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
@@ -37,6 +36,7 @@ from guards.kube.lease.lock import LeaseLock
 from guards.kube.lease.requests import read_request_record
 from guards.parameters import Scope
 from guards.runner.requests import with_missed_ending
+from guards.shared.messages.remedies import CONTINUE_ROLLOUT_TEXT
 from workflows.live.mode import read_template_mode
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target, with_control_plane_name

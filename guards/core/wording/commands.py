@@ -1,21 +1,29 @@
 """Build the shell commands that messages suggest to an operator, and the remedies that several rules share.
 
-Nothing here runs a command. A function returns either a command line, or a `Remedy` that adds an explanation.
+Nothing here runs a command. A function returns a command line, the `AdvisedRun` to submit, or a whole `Remedy`.
 """
 
 import json
 import shlex
 from collections.abc import Iterable
 from dataclasses import replace
-from itertools import pairwise
 
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
-from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy
-from guards.shared.naming import DELETE_MACHINE, HOLD_ANNOTATION, NUDGE_ANNOTATION, SKIP_CHECKS, STABLE_CONTROL_PLANE
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint, runs_namespace_flag
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, safe_remedy
+from guards.shared.naming import (
+    ARGO_NAMESPACE,
+    DELETE_MACHINE,
+    HOLD_ANNOTATION,
+    NUDGE_ANNOTATION,
+    SKIP_CHECKS,
+    STABLE_CONTROL_PLANE,
+)
+from guards.shared.runs import RunKind
 from guards.shared.values import Reference
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 
@@ -32,70 +40,69 @@ A Flux sync removes fields whose field manager is named kubectl*.
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
     """Return a command line of this project's CLI for the polled Cluster."""
-    cluster = poll.snapshot.cluster
-    return cli_hint(verb, cluster.name, cluster.namespace, flags, _namespace_flag(poll.parameters))
+    cluster, namespace_flag = poll.snapshot.cluster, runs_namespace_flag(poll.parameters.workflow_namespace)
+    return cli_hint(verb, cluster.name, cluster.namespace, flags, namespace_flag)
 
 
-def _namespace_flag(parameters: Parameters) -> str:
-    """Return the flag for the Workflows' namespace, or "" if that is the default one."""
-    namespace = parameters.workflow_namespace
-    if not namespace or namespace == "argo":
-        return ""
-    return f"-n {namespace}"
+def stop_step(poll: Poll, text: str = "stop the run") -> Step:
+    return Step(text, cli(poll, "stop"), stops_the_run=True)
 
 
-def submit(poll: Poll, flags: str = "", *, scope: Scope | None = None, acknowledge: bool = False) -> str:
-    """Return the command for another run, which has this run's scope and pools unless `scope` is given."""
+def submit(poll: Poll, *, scope: Scope | None = None, acknowledge: bool = False) -> AdvisedRun:
+    """Return another run, which has this run's scope and pools unless `scope` is given."""
     parameters = poll.parameters
     if not parameters.repair:
         parameters = parameters.with_scope(parameters.scope, poll.pool_names_to_advise)
-    rerun_flags = format_rerun_flags(parameters, scope, acknowledge=acknowledge)
-    return cli(poll, "submit", f"{flags} {rerun_flags}".strip())
+    return _repeat(_plain_run(poll), parameters, scope, acknowledge=acknowledge)
 
 
-def submit_everything(poll: Poll) -> str:
-    """Return the command for an ordinary run of every pool that a run can cover."""
-    return cli(poll, "submit", f"--scope {Scope.WORKERS}" if poll.snapshot.control_plane_kind_error else "")
+def submit_with_budget_per_scope(poll: Poll, *, acknowledge: bool = False) -> AdvisedRun:
+    return replace(submit(poll, acknowledge=acknowledge), has_budget_per_scope=True)
 
 
-def submit_after_stop(poll: Poll) -> str:
-    """Return the command for the run after one that a stop ends. That is no failure, so a retry adds no flag."""
+def submit_everything(poll: Poll) -> AdvisedRun:
+    """Return an ordinary run of every pool that a run can cover."""
+    return replace(_plain_run(poll), scope=Scope.WORKERS if poll.snapshot.control_plane_kind_error else "")
+
+
+def submit_after_stop(poll: Poll) -> AdvisedRun:
+    """Return the run after one that a stop ends. That is no failure, so a retry leaves nothing to acknowledge."""
     return submit(replace(poll, parameters=poll.parameters.model_copy(update={"repair_machines": ()})))
 
 
-def submit_without_a_poll(parameters: Parameters, scope: Scope) -> str:
-    """Return the command for a run of this scope, for a caller that has not read the Cluster."""
-    flags = format_rerun_flags(parameters, scope)
-    return cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, flags, _namespace_flag(parameters))
+def submit_without_a_poll(parameters: Parameters, scope: Scope | None = None) -> AdvisedRun:
+    """Return what `submit` does, for a caller that has not read the Cluster."""
+    workflow_namespace = parameters.workflow_namespace or ARGO_NAMESPACE
+    plain = AdvisedRun(parameters.cluster_name, parameters.cluster_namespace, workflow_namespace)
+    return _repeat(plain, parameters, scope, acknowledge=False)
 
 
-def submit_named_machines(poll: Poll) -> str:
-    """Return the command that repeats this run including its `--machine` flags, which `submit` leaves out."""
+def submit_named_machines(poll: Poll) -> AdvisedRun:
+    """Return this run again including the machines that it names, which `submit` leaves out."""
     parameters = poll.parameters
-    flags = _selection_flags(parameters)
-    if parameters.repair:
-        flags.append("--repair")
-    if parameters.replace_machine:
-        flags.append(f"--replace {parameters.replace_machine}")
-    flags += [f"--machine {name}" for name in parameters.repair_machines]
-    return cli(poll, "submit", " ".join(flags))
+    return replace(
+        _with_selection(_plain_run(poll), parameters),
+        kind=parameters.kind,
+        replaced_machine=parameters.replace_machine,
+        machines=parameters.repair_machines,
+    )
 
 
-def submit_replacement(poll: Poll, machine_name: str, *, has_copy_elsewhere: bool = False) -> str:
-    """Return the command that replaces one machine. `has_copy_elsewhere` adds the word that a last copy needs."""
-    word = f" --machine {machine_name}" if has_copy_elsewhere else ""
-    return cli(poll, "submit", f"--replace {machine_name}{word}")
+def submit_replacement(poll: Poll, machine_name: str, *, has_copy_elsewhere: bool = False) -> AdvisedRun:
+    """Return the run that replaces one machine. `has_copy_elsewhere` adds the word that a last copy needs."""
+    machines = (machine_name,) if has_copy_elsewhere else ()
+    return replace(_plain_run(poll), kind=RunKind.REPLACE, replaced_machine=machine_name, machines=machines)
 
 
-def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
-    """Return the command for another run, which is wider than this one if that does not cover the pool."""
+def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> AdvisedRun:
+    """Return another run, which is wider than this one if that does not cover the pool."""
     if poll.covers(pool):
         return submit(poll, acknowledge=acknowledge)
     return submit_wider(poll, pool, acknowledge=acknowledge)
 
 
-def submit_wider(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
-    """Return the command for a run of this run's named pools and `pool`, or of the whole cluster if it names none."""
+def submit_wider(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> AdvisedRun:
+    """Return a run of this run's named pools and `pool`, or of the whole cluster if it names none."""
     if not poll.parameters.pools:
         return submit(poll, scope=Scope.ALL, acknowledge=acknowledge)
     names = poll.parameters.pools if poll.covers(pool) else (pool.selectors[0], *poll.parameters.pools)
@@ -103,41 +110,30 @@ def submit_wider(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> str:
     return submit(replace(poll, parameters=wider), acknowledge=acknowledge)
 
 
-def _selection_flags(parameters: Parameters) -> list[str]:
-    """Return the flags that select a run's pools. Named pools imply their scope."""
+def _plain_run(poll: Poll) -> AdvisedRun:
+    cluster = poll.snapshot.cluster
+    return AdvisedRun(cluster.name, cluster.namespace, poll.parameters.workflow_namespace or ARGO_NAMESPACE)
+
+
+def _with_selection(run: AdvisedRun, parameters: Parameters) -> AdvisedRun:
     if parameters.pools:
-        return [f"--pool {name}" for name in parameters.pools]
-    return [] if parameters.scope is Scope.ALL else [f"--scope {parameters.scope}"]
+        return replace(run, pools=parameters.pools)
+    return run if parameters.scope is Scope.ALL else replace(run, scope=parameters.scope)
 
 
-def format_rerun_flags(parameters: Parameters, scope: Scope | None = None, *, acknowledge: bool = False) -> str:
-    """Return the `submit` flags that repeat a run: its `--scope` or `--pool`, and its `--repair` or `--acknowledge`.
+def _repeat(plain: AdvisedRun, parameters: Parameters, scope: Scope | None, *, acknowledge: bool) -> AdvisedRun:
+    """Return `plain` with the kind of these parameters, and with their scope or pools unless `scope` is given.
 
-    `--machine` is never repeated. Naming a machine can lose data, so a remedy that does so must warn of it.
+    A retry becomes an ordinary run. Naming a machine can lose data, so a remedy that does so must warn of it.
 
-    Set `acknowledge` to add `--acknowledge` even if this run was started without it.
+    Set `acknowledge` to acknowledge a failure even if this run did not.
     """
-    if parameters.replace_machine:  # any other run would roll out a pending commit
-        return f"--replace {parameters.replace_machine}"
-    flags = [f"--scope {scope}"] if scope else _selection_flags(parameters)
-    if parameters.repair:
-        flags += ["--repair"]
-    elif acknowledge or parameters.acknowledges:
-        flags += ["--acknowledge"]
-    return " ".join(flags)
-
-
-def ordinary_run_of(poll: Poll, command: str) -> Parameters | None:
-    """Return the poll's parameters with the scope and pools of a `submit` command from this module.
-
-    None for a repair, a retry or any other command.
-    """
-    words = command.split()
-    if words[:2] != ["capi-rollout", "submit"] or not {"--repair", "--machine", "--replace"}.isdisjoint(words):
-        return None
-    scope = Scope(words[words.index("--scope") + 1]) if "--scope" in words else Scope.ALL
-    pools = tuple(value for flag, value in pairwise(words) if flag == "--pool")
-    return poll.parameters.with_scope(scope, pools)
+    if parameters.kind is RunKind.REPLACE:  # any other run would roll out a pending commit
+        return replace(plain, kind=RunKind.REPLACE, replaced_machine=parameters.replace_machine)
+    run = replace(plain, scope=scope) if scope else _with_selection(plain, parameters)
+    if parameters.kind is RunKind.REPAIR:
+        return replace(run, kind=RunKind.REPAIR)
+    return replace(run, acknowledge=acknowledge or parameters.acknowledges)
 
 
 def kubectl(poll: Poll, arguments: str) -> str:

@@ -11,10 +11,13 @@ A group's input says which hooks were called, and it has one output for each. Th
 for the pod, unless a built-in storage step has output its own `Refusal`.
 """
 
+import json
 import re
 from collections.abc import Iterator
 from datetime import datetime
 from typing import NamedTuple
+
+from pydantic import TypeAdapter
 
 from guards.core.rounds import HookRun
 from guards.kube.argo.nodes import (
@@ -27,6 +30,7 @@ from guards.kube.argo.nodes import (
 )
 from guards.kube.argo.unstarted import CANNOT_START_PREFIX, MAX_CAUSE_CHARS, pending_duration
 from guards.kube.fields import get_dict, get_list, get_str
+from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
 from guards.shared.argo.hooks import (
     CALL_PARAMETER,
@@ -38,7 +42,7 @@ from guards.shared.argo.hooks import (
 )
 from guards.shared.argo.stages import NUMBER_INPUT
 from guards.shared.messages.log_tail import flatten_hook_message
-from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal, parse_refusal
+from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal
 from guards.shared.messages.remedies import Remedy
 from guards.shared.messages.text import printable
 
@@ -117,6 +121,17 @@ def _describe_hook_failure(nodes: Object, group_id: str, hook_phase: Phase) -> t
     if get_str(group, "phase") in FAILED_PHASES:
         return f"{hook_phase} hooks failed ({get_str(group, 'message')})", ()
     return "", ()
+
+
+def parse_refusal(text: str) -> Refusal | None:
+    """Parse the output of a storage step. Return None if it is empty or has another format.
+
+    A user's hook may have an unrelated output that is also named `refusal`.
+    """
+    try:
+        return TypeAdapter(Refusal).validate_python(migrate_remedies(json.loads(text))) if text else None
+    except (ValueError, RecursionError):
+        return None
 
 
 def first_failed_hook(nodes: Object) -> tuple[str, str] | None:

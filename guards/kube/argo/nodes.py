@@ -25,6 +25,7 @@ from pydantic import TypeAdapter, ValidationError
 from guards.core.history import Ended, Event
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_dict, get_list, get_str, get_time
+from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
 from guards.output.event_log import EVENTS_OUTPUT
 from guards.shared.argo.stages import TEMPLATE_REF_STEP
@@ -218,8 +219,8 @@ def _decode_events(rows: list[Object]) -> list[Event]:
         if str(row.get("type")) not in _EVENT_CLASSES:
             continue
         try:
-            event = _event_validator(row["type"]).validate_python(row)
-        except ValidationError:
+            event = _event_validator(row["type"]).validate_python(migrate_remedies(row))
+        except (ValidationError, RecursionError):
             return []
         if _lacks_time_zone(event):
             return []

@@ -17,7 +17,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.verdict import Decision, Finding, Result
-from guards.core.wording.commands import CHECK_INSTALLATION, format_rerun_flags
+from guards.core.wording.commands import CHECK_INSTALLATION, submit_without_a_poll
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.hooks import is_failed_hook, read_hook_runs
@@ -45,13 +45,12 @@ from guards.shared.argo.stages import ROUNDS_TEMPLATE
 from guards.shared.argo.step_names import CONCLUDE_STEP, ENDING_TEMPLATE, SUSPEND_OUTPUT, WAIT_STEP
 from guards.shared.argo.trials import TRIALS_TEMPLATE, VERDICT_TEMPLATE
 from guards.shared.messages import sentences
-from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.messages.remedies import Remedy, inspection_remedy, suggest_rerun
 
 _STATUS_SETTLE_TIMEOUT = timedelta(seconds=30)
 """How long the exit handler waits for Argo to record the last steps. After that, the run's outcome is unknown."""
 _POLL_INTERVAL_SECONDS = 2
-_RESUBMIT_REMEDY = suggest_rerun(command="", text="submit another run")
+_RESUBMIT_REMEDY = suggest_rerun(run=None, text="submit another run")
 
 _SUCCESSFUL_PHASES = ("Succeeded", "Skipped", "Omitted")
 _NOTHING_TO_DO = (Decision.SUPERSEDED, Decision.BOOTSTRAPPING, Decision.CONVERGED, Decision.SCALING)
@@ -198,9 +197,7 @@ def result_from_finished_steps(steps: list[StepResult]) -> Result | None:
 
 def _stopped_while_waiting(parameters: Parameters) -> Result:
     cause = "the run was stopped while it was suspended, so the rollout stays held"
-    flags = format_rerun_flags(parameters)
-    command = cli_hint("submit", parameters.cluster_name, parameters.cluster_namespace, flags)
-    return _stop_result(cause, suggest_rerun(command))
+    return _stop_result(cause, suggest_rerun(submit_without_a_poll(parameters)))
 
 
 def _step_failure(workflow: Object, parameters: Parameters, step: StepResult) -> Result:

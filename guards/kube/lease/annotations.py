@@ -32,6 +32,7 @@ from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_annotation, get_dict
 from guards.kube.migrations.lease import migrate_outcome, migrate_request_record, migrate_run_state
 from guards.kube.migrations.newer import NewerFormat, lost_keys, refuse_unknown_keys
+from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
 from guards.shared.stored import stored_key
 
@@ -108,7 +109,8 @@ def _load_last_run(lease: Object) -> LastRun | None:
     stored = load_annotation(lease, OUTCOME_KEY, Object)
     if stored is None:
         return None
-    last_run: LastRun = _validate_json(lease, OUTCOME_KEY, LastRun, json.dumps(migrate_outcome(stored)))
+    migrated = migrate_remedies(migrate_outcome(stored))
+    last_run: LastRun = _validate_json(lease, OUTCOME_KEY, LastRun, json.dumps(migrated))
     if last_run.exit is not None and last_run.exit not in set(Exit):
         raise _annotation_error(lease, OUTCOME_KEY, f"exit: {last_run.exit} is not an exit code of a run")
     return last_run
@@ -125,7 +127,7 @@ def _parse_run_state(lease: Object, progress: Object) -> RunState | None:
     """Parse the RunState in the progress annotation."""
     if not progress:
         return None
-    stored = migrate_run_state(progress.get("memory"))
+    stored = migrate_remedies(migrate_run_state(progress.get("memory")))
     if isinstance(stored, dict):
         unknown = (progress.keys() - _PROGRESS_KEYS) | (stored.keys() - _RUN_STATE_KEYS)
         refuse_unknown_keys(describe_object(lease), (f"{PROGRESS_KEY}.{key}" for key in unknown))

@@ -33,7 +33,8 @@ from guards.kube.lease.requests import read_request_record, update_request_recor
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.runner.backstop.reports import BackstopReport, error_report
-from guards.shared.messages.cli_hints import INSTALL_HINT, cli_hint
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.naming import CLUSTER_LABEL
 from guards.subcommand_parameters import NO_CONTROL_PLANES, BackstopParameters, BackstopStarts
 
@@ -141,8 +142,8 @@ class LostEventCheck:
         namespace = self.parameters.workflow_namespace
         summary = f"{generation} {decision.reason}"
         if decision.need is RunNeed.UNKNOWN:
-            submit_command = cli_hint("submit", generation.cluster_name, generation.namespace)
-            return BackstopReport(f"{summary}; next: {submit_command}", Exit.REFUSED)
+            run = AdvisedRun(generation.cluster_name, generation.namespace)
+            return BackstopReport(f"{summary}; next: {run}", Exit.REFUSED)
         if decision.need is RunNeed.NOTHING:
             return BackstopReport(summary)
 

@@ -6,6 +6,8 @@ With Tinkerbell installed, for example, `machine` is a BMC. Built-in kinds need 
 
 import re
 
+from guards.shared.naming import ARGO_NAMESPACE
+
 PROGRAM = "capi-rollout"  # the installed CLI; if it was started under another name, its terminal output shows that one
 MODULE_COMMAND = "python -m workflows"
 """The command that runs the CLI from a Git clone. Stored messages can use this form."""
@@ -31,12 +33,19 @@ LINSTOR_SATELLITES = "linstorsatellites.piraeus.io"
 
 
 def cli_hint(verb: str, cluster: str, namespace: str = "", *flags: str) -> str:
-    """Return a `capi-rollout VERB --cluster NAME` command line to suggest. An empty namespace or flag is left out."""
-    words = [PROGRAM, verb, f"--cluster {cluster}"]
+    """Return a `capi-rollout VERB --cluster NAME` command line to suggest. An empty argument is left out."""
+    words = [PROGRAM, verb]
+    if cluster:
+        words.append(f"--cluster {cluster}")
     if namespace:
         words.append(f"--cluster-namespace {namespace}")
     words += flags
     return " ".join(word for word in words if word)
+
+
+def runs_namespace_flag(namespace: str) -> str:
+    """Return the flag for the Workflows' namespace, or "" if that is the default one."""
+    return f"-n {namespace}" if namespace and namespace != ARGO_NAMESPACE else ""
 
 
 def argo_cd_patch_command(namespace: str = "argocd") -> str:

@@ -7,7 +7,7 @@ parameter.
 
 from dataclasses import dataclass
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import TypeAdapter
 
 from guards.shared.messages.remedies import Remedy
 
@@ -24,14 +24,3 @@ class Refusal:
 
 def encode_refusal(refusal: Refusal) -> str:
     return TypeAdapter(Refusal).dump_json(refusal).decode()
-
-
-def parse_refusal(text: str) -> Refusal | None:
-    """Parse the output parameter. Return None if it is empty or has another format.
-
-    A user's hook may have an unrelated output that is also named `refusal`.
-    """
-    try:
-        return TypeAdapter(Refusal).validate_json(text) if text else None
-    except ValidationError:
-        return None

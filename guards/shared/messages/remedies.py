@@ -7,11 +7,16 @@ first.
 There is one exception. Suppose that a bad change has broken a machine, and the operator has reverted it in git. The
 cluster still needs a run that rolls the old spec out again. That run *finishes the revert*. It is what the operator is
 looking for, so it is listed first even if it is riskier.
+
+A remedy holds the run that it asks for as an `AdvisedRun`, and what that run does as further fields. Rules read those.
+`Remedy.steps` and `command` put them into words, for printing only.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+
+from guards.shared.messages.advised_runs import AdvisedRun
 
 
 class Risk(StrEnum):
@@ -42,6 +47,8 @@ class Purpose(StrEnum):
     """Stops further removals, which is safe even while etcd has no quorum."""
     RUN = "run"
     """Starts a run as its last step."""
+    CONTINUE = "continue"
+    """Starts the run that continues a stopped rollout, and says so. It needs no warning that it ends the stop."""
     FINISH = "finish"
     """Starts the run that finishes a revert in git. Such a remedy is listed first, whatever its risk."""
     RERUN = "rerun"
@@ -74,12 +81,24 @@ _WAIT_FOR_THE_RUN = "wait up to 20 minutes for the run that starts by itself"
 """The backstop lets a commit rest for ten minutes, and makes a pass every ten minutes."""
 
 
+CONTINUE_ROLLOUT_TEXT = "continue the rollout"
+
+Action = AdvisedRun | str
+"""A run to submit, or any other shell command. It is "" for what is done by hand or in git."""
+
+
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An instruction, and the command that carries it out. A step that is done by hand or in git has no command."""
+    """An instruction, and the action that carries it out."""
 
     text: str
-    command: str = ""
+    action: Action = ""
+    stops_the_run: bool = False
+    """Whether it stops the active run, after which no commit starts another."""
+
+    @property
+    def command(self) -> str:
+        return str(self.action)
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +109,7 @@ class Remedy:
     """
 
     text: str
-    command: str = ""
+    action: Action = ""
     loss: Risk = Risk.DATA
     """What the remedy can lose. The default is that of an unknown risk."""
     first: tuple[Step, ...] = ()
@@ -98,21 +117,39 @@ class Remedy:
     purpose: Purpose = Purpose.FIX
     start: Start | None = field(default=None, compare=False)
     """None unless the remedy ends with an ordinary run. `remedies_with_start` sets the other values."""
+    released_pools_text: str = ""
+    """The stopped pools that its run would roll out, listed for the operator. `with_stop_warnings` sets it."""
+
+    @property
+    def run(self) -> AdvisedRun | None:
+        """The run that the last step submits, if any."""
+        return self.action if isinstance(self.action, AdvisedRun) else None
+
+    @property
+    def command(self) -> str:
+        return str(self.action)
 
     @property
     def last_step(self) -> Step:
-        """`text` and `command` as an operator reads them."""
+        """The remedy's own step as an operator reads it, with the notes on what its run ends and how it starts."""
         if self.start is Start.AUTOMATIC:
             return Step(_WAIT_FOR_THE_RUN)
-        return Step(self.text + _START_NOTES.get(self.start or Start.UNKNOWN, ""), self.command)
+        text = self.text
+        if self.released_pools_text:
+            text += f", which ends the stop and rolls out {self.released_pools_text}"
+        return Step(text + _START_NOTES.get(self.start or Start.UNKNOWN, ""), self.action)
 
     @property
     def steps(self) -> tuple[Step, ...]:
         return (*self.first, self.last_step)
 
     @property
+    def actions(self) -> tuple[Action, ...]:
+        return tuple(step.action for step in self.steps if step.action)
+
+    @property
     def commands(self) -> tuple[str, ...]:
-        return tuple(step.command for step in self.steps if step.command)
+        return tuple(map(str, self.actions))
 
     @property
     def is_last_resort(self) -> bool:
@@ -124,7 +161,7 @@ class Remedy:
 
     @property
     def ends_with_a_run(self) -> bool:
-        return self.purpose in (Purpose.RUN, Purpose.FINISH)
+        return self.purpose in (Purpose.RUN, Purpose.CONTINUE, Purpose.FINISH)
 
     @property
     def only_starts_a_run(self) -> bool:
@@ -148,18 +185,24 @@ def inspection_remedy(text: str, command: str) -> Remedy:
     return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.INSPECT)
 
 
-def new_run_remedy(command: str, *first: Step, text: str = "", loss: Risk = Risk.NOTHING) -> Remedy:
+def new_run_remedy(run: AdvisedRun | None, *first: Step, text: str = "", loss: Risk = Risk.NOTHING) -> Remedy:
     """Return a remedy that starts a run after the steps `first`. `text` is for a run that only a person starts."""
     start = None if text else Start.UNKNOWN
-    return Remedy(text or "start a run", command, loss=loss, first=first, purpose=Purpose.RUN, start=start)
+    return Remedy(text or "start a run", run or "", loss=loss, first=first, purpose=Purpose.RUN, start=start)
 
 
-def suggest_rerun(command: str, text: str = "start a run") -> Remedy:
+def continue_remedy(run: AdvisedRun, also: str = "") -> Remedy:
+    """Return the remedy that continues a stopped rollout. `also` is what else the run does, such as "end the stop"."""
+    text = f"{also} and {CONTINUE_ROLLOUT_TEXT}" if also else CONTINUE_ROLLOUT_TEXT
+    return Remedy(text, run, loss=Risk.NOTHING, purpose=Purpose.CONTINUE)
+
+
+def suggest_rerun(run: AdvisedRun | None, text: str = "start a run") -> Remedy:
     """Return the remedy that starts a run after the operator has applied one of the other remedies."""
-    return Remedy(text, command, loss=Risk.NOTHING, purpose=Purpose.RERUN, start=Start.UNKNOWN)
+    return Remedy(text, run or "", loss=Risk.NOTHING, purpose=Purpose.RERUN, start=Start.UNKNOWN)
 
 
-def multi_command_remedy(text: str, commands: Iterable[str], purpose: Purpose = Purpose.FIX) -> Remedy:
+def multi_command_remedy(text: str, commands: Iterable[Action], purpose: Purpose = Purpose.FIX) -> Remedy:
     """Return a risk-free remedy that consists of running all `commands` in order. There must be at least one."""
     *earlier_commands, last_command = commands
     earlier_steps = tuple(Step(text, command) for command in earlier_commands)
@@ -199,8 +242,8 @@ def _without_duplicates(remedies: Iterable[Remedy]) -> Iterable[Remedy]:
     distinct: dict[object, Remedy] = {}
     for remedy in remedies:
         # Several rules may offer to delete the same control-plane machine, each in its own words.
-        if remedy.loss is Risk.QUORUM and remedy.commands:
-            distinct.setdefault((remedy.purpose, remedy.commands), remedy)
+        if remedy.loss is Risk.QUORUM and remedy.actions:
+            distinct.setdefault((remedy.purpose, remedy.actions), remedy)
         else:
             distinct.setdefault(remedy, remedy)
     return distinct.values()

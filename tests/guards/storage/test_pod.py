@@ -11,10 +11,11 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
+from guards.kube.argo.hooks import parse_refusal
 from guards.kube.errors import Forbidden, Unreachable
 from guards.kube.lease.holder import HolderIdentity
 from guards.shared.argo.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
-from guards.shared.messages.refusal import Refusal, parse_refusal
+from guards.shared.messages.refusal import Refusal
 from guards.shared.messages.remedies import Step as Instruction
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.text import printable

@@ -16,7 +16,8 @@ from guards.kube.lease.annotations import parse_request_record
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.runner.backstop.lost_events import read_generation
-from guards.shared.messages.cli_hints import EVENT_BUSES, cli_hint
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.cli_hints import EVENT_BUSES
 from guards.shared.naming import KEY_PREFIX, lease_name
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.expected import trigger_objects
@@ -165,7 +166,7 @@ def _check_generation(facts: DoctorFacts, generation: ControlPlaneGeneration, ru
     if lease and generation.is_recorded_in(parse_request_record(lease)):
         return good(f"{generation} needs no further run")
 
-    submit = cli_hint("submit", generation.cluster_name, generation.namespace)
+    submit = str(AdvisedRun(generation.cluster_name, generation.namespace))
     message = f"{generation} {decision.reason}"
     if decision.need is not RunNeed.START:
         return warning_row(message, submit)

@@ -96,6 +96,7 @@ def notice_from_verify_finding(finding: VerifyFinding) -> Insight:
         rule=finding.rule,
         what=message,
         commands=(finding.next_command,),
+        runs=(finding.run,) if finding.run else (),
         unchecked_object=shell.escape_non_utf8(finding.unchecked_object),
     )
 

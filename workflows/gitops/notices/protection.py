@@ -32,7 +32,8 @@ from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL, ScaleDownGatedPools
 from guards.shared.canary import pool_key
-from guards.shared.messages.cli_hints import CLUSTERS, cli_hint
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.naming import permit_name
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.notices.deleted_pools import advice_to_keep_pool
@@ -259,7 +260,7 @@ def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> Insi
         rule=RULE,
         what=f"{cluster} is protected, so the scale-down of {reduction.name} is held until a run permits it",
         impact="A change of workers alone triggers no run: submit one after the sync.",
-        commands=(f"{cli_hint('submit', cluster, namespace)} --scope workers --watch",),
+        runs=(AdvisedRun(cluster, namespace, scope=Scope.WORKERS, watch=True),),
     )
 
 

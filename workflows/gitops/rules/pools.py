@@ -14,6 +14,7 @@ from guards.kube.errors import Malformed
 from guards.kube.fields import get_replicas
 from guards.parameters import Scope
 from guards.shared.messages import sentences
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.exempt import is_exempt
@@ -34,9 +35,8 @@ def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
         elif _is_unsupported_control_plane(manifest):
             reason = registry.unsupported_kind_message(manifest.kind.removesuffix("Template"))
             text = f"{reason}; only the workers are verified"
-            yield make_warning(
-                "unread", manifest, manifest.place("kind"), text, next="capi-rollout submit --scope workers"
-            )
+            run = AdvisedRun(scope=Scope.WORKERS)
+            yield replace(make_warning("unread", manifest, manifest.place("kind"), text, next=str(run)), run=run)
         elif manifest.is_machine_kind:
             text = "belongs to no MachineDeployment or control plane, so no run gates or verifies its replacement"
             yield make_warning("unread", manifest, manifest.place("kind"), text)

@@ -28,7 +28,7 @@ from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, format_subject_and_cause, notice_from_finding
 from workflows.live.last_failure import RunFailure, can_submit, last_failure
 from workflows.live.named_machine import last_named_machine
-from workflows.live.next_run import cli_command, predict_refusals, replace_command, unacknowledged_failures
+from workflows.live.next_run import cli_command, predict_refusals, replace_run, unacknowledged_failures
 from workflows.live.notices.holds import can_progress, format_unavailable_suffix
 from workflows.live.situation import Situation
 
@@ -133,7 +133,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     command = _diagnosis_command(situation, failure)
     name = last_named_machine(situation)
     if name and not any(remedy.ends_with_a_run or remedy.purpose is Purpose.RERUN for remedy in stored_remedies):
-        stored_remedies += (suggest_rerun(replace_command(situation, name), f"repeat the replacement of {name}"),)
+        stored_remedies += (suggest_rerun(replace_run(situation, name), f"repeat the replacement of {name}"),)
     if not can_submit(situation):
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:

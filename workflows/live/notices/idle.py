@@ -46,7 +46,7 @@ from workflows.live.gate import Admission, admission_state, are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.named_machine import last_named_machine
-from workflows.live.next_run import submit_command, unacknowledged_failures
+from workflows.live.next_run import next_run, unacknowledged_failures
 from workflows.live.notices.quorum import lost_quorum_notices
 from workflows.live.notices.retries import has_lagging_successor, retry_remedies
 from workflows.live.replacements import describe_replacement, known_open_replacements
@@ -156,7 +156,7 @@ def _names_to_go_again(poll: Poll) -> str:
 
 def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
     if name := situation.poll.parameters.replace_machine:
-        return (suggest_rerun(submit_command(situation), f"finish the replacement of {name}"),)
+        return (suggest_rerun(next_run(situation), f"finish the replacement of {name}"),)
     text = "start a run"
     if unacknowledged_failures(situation):
         text = f"acknowledge the failure and {text}"
@@ -170,8 +170,8 @@ def _start_remedies(situation: Situation) -> tuple[Remedy, ...]:
         if successor and successor.outdated_reasons and has_pending_hooks:
             text += f", which keeps {successor.name} until the afterMachine hooks have succeeded on it"
             break
-    command = submit_command(situation, scope_for_next_run(situation.poll))
-    return (suggest_rerun(command, text),)
+    run = next_run(situation, scope_for_next_run(situation.poll))
+    return (suggest_rerun(run, text),)
 
 
 def awaits_a_run(situation: Situation) -> bool:

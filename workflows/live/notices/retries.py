@@ -26,7 +26,7 @@ from guards.shared.messages.remedies import Remedy, drop_revert_priority, new_ru
 from guards.shared.messages.rules import PRECONDITION_RULES
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.last_failure import can_submit, last_failure
-from workflows.live.next_run import continue_command
+from workflows.live.next_run import continuing_run
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
@@ -43,7 +43,7 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
         runs = [retry for retry in retries if retry.finishes_a_revert]
         is_ordinary = not retries or _is_ordinary_run_enough(replacement, retries)
         if is_ordinary and _can_take_back(situation, replacement):
-            runs = [new_run_remedy(continue_command(situation))]
+            runs = [new_run_remedy(continuing_run(situation))]
         for run in runs:
             text = f"The revert is not finished until {replacement.successor_name} is replaced"
             finding = Finding("retry", text, remedies=(run,), key=replacement.name)

@@ -27,7 +27,7 @@ from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, sug
 from guards.shared.messages.text import printable
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
-from workflows.live.next_run import cli_command, submit_command
+from workflows.live.next_run import cli_command, next_run
 from workflows.live.run import Run
 from workflows.live.situation import Situation
 
@@ -54,7 +54,7 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
 
     remedies = []
     if can_submit(situation):
-        remedies.append(suggest_rerun(submit_command(situation)))
+        remedies.append(suggest_rerun(next_run(situation)))
     yield Insight(
         level=Level.WARNING,
         what="A rollout is unfinished, and no run is monitoring it",

@@ -19,23 +19,22 @@ from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.tracking.attention import are_all_available
 from guards.core.stops.pools import describe_stop, format_stop_time, has_lasting_effect
 from guards.core.undone import (
-    CONTINUE_ROLLOUT_TEXT,
     FINISH_MACHINE_TEXT,
     describe_unfinished_steps,
     describe_unused_preparations,
 )
 from guards.core.wording.commands import explain_remedy
 from guards.core.wording.remedies.suggest import offered_repair_runs
-from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, continue_remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.named_machine import last_named_machine
 from workflows.live.next_run import (
     cli_command,
-    continue_command,
-    replace_command,
-    submit_command,
+    continuing_run,
+    next_run,
+    replace_run,
     unacknowledged_failures,
 )
 from workflows.live.replacements import known_open_replacements, unclaimed_freed_hosts
@@ -67,16 +66,18 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
         return
     stop_text = describe_stop(poll, record)
     if stop_text:
-        message, text = f"{stop_text[0].upper()}{stop_text[1:]}", CONTINUE_ROLLOUT_TEXT
+        message = f"{stop_text[0].upper()}{stop_text[1:]}"
     else:
         when = format_stop_time(record)
-        message, text = f"The rollout was stopped{when}, so the next commit will be held", "end the stop"
+        message = f"The rollout was stopped{when}, so the next commit will be held"
 
     remedies: tuple[Remedy, ...] = ()
     # While there is another problem, ending the stop must not pass for its remedy.
     if not situation.active_run and are_all_available(poll) and (stop_text or not has_work_left(poll)):
-        command = continue_command(situation) if stop_text else submit_command(situation)
-        remedies = (new_run_remedy(command, text=text),)
+        if stop_text:
+            remedies = (continue_remedy(continuing_run(situation)),)
+        else:
+            remedies = (new_run_remedy(next_run(situation), text="end the stop"),)
     elif not situation.active_run and stop_text:
         remedies = (*_repair_runs(situation), explain_remedy(poll))
     yield Insight(
@@ -161,14 +162,12 @@ def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:
     Each of them starts a run, so there are none if preflight would refuse it.
     """
     if name := last_named_machine(situation):
-        return (new_run_remedy(replace_command(situation, name), text=f"go on with the replacement of {name} alone"),)
+        return (new_run_remedy(replace_run(situation, name), text=f"go on with the replacement of {name} alone"),)
     if not can_submit(situation):
         return ()
 
-    text = CONTINUE_ROLLOUT_TEXT
-    if unacknowledged_failures(situation):
-        text = f"acknowledge the failure and {text}"
-    continue_rollout = new_run_remedy(continue_command(situation), text=text)
+    also = "acknowledge the failure" if unacknowledged_failures(situation) else ""
+    continue_rollout = continue_remedy(continuing_run(situation), also)
 
     # The operator may have stopped the run for a repair, and an ordinary run would only wait for that again.
     repairs = _repair_runs(situation)

@@ -13,7 +13,7 @@ from guards.shared.messages.cli_hints import WORKFLOWS
 from guards.shared.messages.remedies import multi_command_remedy, safe_remedy
 from guards.shared.messages.text import split_clauses
 from workflows.live.insight import Insight, Level
-from workflows.live.next_run import cli_command, submit_command
+from workflows.live.next_run import cli_command, next_run
 from workflows.live.run import Run, SuspendedFor
 from workflows.live.situation import Situation
 
@@ -79,7 +79,7 @@ def delayed_work_notices(situation: Situation) -> Iterator[Insight]:
     queued_names = join_truncated(queued.name for queued in situation.queued_runs)
     message = f"{queued_names} cannot start while {run.name} waits for approval"
     impact = "Approve that run, or stop it."
-    commands = [cli_command("stop", situation), submit_command(situation)]
+    commands = (cli_command("stop", situation), next_run(situation))
     yield Insight(
         level=Level.WARNING,
         what=message,

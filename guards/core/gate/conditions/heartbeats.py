@@ -21,7 +21,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
 
 # The keys of the waits that concern no single Node.
 _DISCONNECTED_KEY = "disconnected"
@@ -118,7 +118,7 @@ def _unreadable_leases_wait(poll: Poll, heartbeats: Heartbeats) -> Wait:
 
 
 def _disconnected_wait(poll: Poll) -> Wait:
-    stop = Step("to roll without heartbeats, stop the run", commands.cli(poll, "stop"))
+    stop = commands.stop_step(poll, "to roll without heartbeats, stop the run")
     remedies = (
         safe_remedy("connect the cluster again", commands.cli(poll, "connect")),
         new_run_remedy(commands.submit(poll), stop, loss=Risk.SAFEGUARDS),

@@ -7,11 +7,16 @@ from guards.core.gate.machines.accounting import gate_of, is_covered_by_override
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_state_unknown
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
-from guards.shared.messages.remedies import new_run_remedy, strategy_remedy, suggest_rerun
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.remedies import (
+    continue_remedy,
+    new_run_remedy,
+    strategy_remedy,
+    suggest_rerun,
+)
 from guards.shared.naming import HOLD_ANNOTATION
 from guards.shared.values import Ready
 
@@ -42,7 +47,7 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 
 
-def _submit_with(poll: Poll, pool: Pool) -> str:
+def _submit_with(poll: Poll, pool: Pool) -> AdvisedRun:
     return commands.submit_wider(poll, pool) if poll.parameters.pools else commands.submit(poll, scope=pool.scope)
 
 
@@ -56,7 +61,7 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
 
     is_named = any(machine.name in poll.parameters.repair_machines for machine in request.removal.machines)
     if poll.is_stopped(request.pool) and not is_named:
-        remedy = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
+        remedy = continue_remedy(commands.submit_after_stop(poll))
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
     if poll.is_unrequested(request.pool) and not is_named:

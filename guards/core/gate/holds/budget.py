@@ -47,7 +47,7 @@ def budget_holds(request: PermitRequest) -> Iterator[Finding]:
     # Stranded workers come back only after the control plane's upgrade, so waiting would not free the budget.
     stranded_count = sum(count_stranded_replicas(poll, peer) for peer in peers)
     if stranded_count >= limit:
-        submit = commands.submit(poll, "--budget-scope scope")
+        submit = commands.submit_with_budget_per_scope(poll)
         separate_budgets = new_run_remedy(submit, text="roll with a budget for each scope")
         yield from upgrade_cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
     yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")

@@ -137,10 +137,9 @@ def template_change_holds(request: PermitRequest) -> Iterator[Finding]:
     yet, because it can be in a later sync wave.
     """
     if has_new_template(request.poll, request.pool):
-        submit_command = commands.submit_for_pool(request.poll, request.pool)
-        if hold := next(control_plane_run_holds(request.poll), None):
-            submit_command = hold.remedies[0].command
-        yield Finding("new-run", "its template changed during this run", remedies=(new_run_remedy(submit_command),))
+        hold = next(control_plane_run_holds(request.poll), None)
+        remedies = hold.remedies if hold else (new_run_remedy(commands.submit_for_pool(request.poll, request.pool)),)
+        yield Finding("new-run", "its template changed during this run", remedies=remedies)
 
 
 def has_new_template(poll: Poll, pool: Pool) -> bool:

@@ -74,7 +74,7 @@ def _rerun_remedy(poll: Poll, outcome: PreconditionOutcome) -> Remedy:
 
     For a volume that nothing guards, the user installs the corrected config. Otherwise the user waives the rule.
     """
-    stop = Step("stop the run", commands.cli(poll, "stop"))
+    stop = commands.stop_step(poll)
     if outcome.rule == "unguarded-volume" and outcome.status is Status.FAILED:
         install = Step("apply rollout.yaml (under GitOps, add --no-apply and sync)", "capi-rollout install")
         return Remedy(

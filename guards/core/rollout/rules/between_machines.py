@@ -17,11 +17,11 @@ from guards.core.gate.replacements.records import awaits_control_plane, open_rep
 from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT, describe_broken_workloads, describe_unused_preparations
+from guards.core.undone import describe_broken_workloads, describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
+from guards.shared.messages.remedies import continue_remedy, inspection_remedy
 
 MADE_WAY_KEY = "made-way"
 """The key of a finding that ends a run so that the one which a person has queued can begin."""
@@ -60,7 +60,7 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
     text = "; ".join((gist, *details))
     if records and queued_runs:
         return _made_way_finding(poll, Finding("stopped", text, gist=gist))
-    continue_rollout = new_run_remedy(commands.submit_after_stop(poll), text=CONTINUE_ROLLOUT_TEXT)
+    continue_rollout = continue_remedy(commands.submit_after_stop(poll))
     return Finding("stopped", text, remedies=(continue_rollout,), gist=gist)
 
 

@@ -31,7 +31,6 @@ from guards.core.rollout.rules.counts import count_scope
 from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.stops.pools import pools_held_by_stop
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
@@ -40,7 +39,12 @@ from guards.core.wording.remedies.other_runs import is_over_budget, simulate_nex
 from guards.core.wording.remedies.stopped_pools import with_stop_warnings
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
-from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, suggest_rerun
+from guards.shared.messages.remedies import (
+    Remedy,
+    Risk,
+    continue_remedy,
+    suggest_rerun,
+)
 from guards.shared.messages.rules import look_up_rule
 
 
@@ -188,8 +192,7 @@ def describe_next_step(poll: Poll) -> Finding:
     if plan(ordinary_poll) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
         submit = commands.submit(ordinary_poll, acknowledge=bool(down))
-        text = "end the stop and " if pools_held_by_stop(poll) else ""
-        suggestions += (new_run_remedy(submit, text=text + CONTINUE_ROLLOUT_TEXT),)
+        suggestions += (continue_remedy(submit, "end the stop" if pools_held_by_stop(poll) else ""),)
     return Finding("repair", state, remedies=with_stop_warnings(poll, suggestions))
 
 
@@ -199,19 +202,19 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
     The general remedies for the cluster come first, then those of the cause. A general remedy that only submits this
     same run again is dropped, because that run would stop at the same obstacle.
     """
-    repeat_command = commands.submit_named_machines(poll)
+    same_run = commands.submit_named_machines(poll)
     if machine_to_delete(poll):  # the general remedies would be those for deleting it without a run
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        return replace(cause, remedies=(*cause.remedies, replace(suggest_rerun(repeat_command), loss=loss)))
+        return replace(cause, remedies=(*cause.remedies, replace(suggest_rerun(same_run), loss=loss)))
     suggestions = []
     for remedy in suggest_remedies(poll):
-        only_repeats = remedy.commands == (repeat_command,) and not remedy.first
+        only_repeats = remedy.actions == (same_run,) and not remedy.first
         if not only_repeats:
             suggestions.append(remedy)
     suggestions += _remedies_of_cause(cause)
     if not _outlasts_repair_run(cause):
         loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        repeat = suggest_rerun(repeat_command, f"repeat the {_run_kind(poll)} once the cause is fixed")
+        repeat = suggest_rerun(same_run, f"repeat the {_run_kind(poll)} once the cause is fixed")
         suggestions.append(replace(repeat, loss=loss))
     return replace(cause, remedies=tuple(suggestions))
 

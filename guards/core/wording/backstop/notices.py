@@ -56,7 +56,7 @@ from guards.core.wording.remedies.suggest import down_machine_remedies, offered_
 from guards.core.wording.reports.certificates import describe_due_expiry
 from guards.core.wording.run.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.exits import Exit
-from guards.shared.messages.remedies import Remedy, Step, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
 
 MAX_LEASE_SILENCE = timedelta(minutes=15)
 """How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
@@ -120,7 +120,7 @@ def stalled_run_notice(
     problems = find_machine_problems(poll)
     if problems:
         text += f"; {describe_problems(problems, record)}"
-    stop = Step("if it cannot go on, stop it", commands.cli(poll, "stop"))
+    stop = commands.stop_step(poll, "if it cannot go on, stop it")
     remedies: tuple[Remedy, ...] = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
     if problems:
         remedies += down_machine_remedies(poll)

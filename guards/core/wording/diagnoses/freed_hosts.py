@@ -222,7 +222,7 @@ def _data_risk_remedies(poll: Poll, host: FreedHost) -> list[Remedy]:
     can_waive_all = all(risk.waiver_name for risk in risks)  # a waiver refers to a risk by its name
     if can_waive_all and not manual_reboot_reason(poll, host):
         waivers = [Step(waiver_instructions("last-copy", risk.waiver_name)) for risk in risks]
-        stop = Step("stop the run", commands.cli(poll, "stop"))
+        stop = commands.stop_step(poll)
         remedies.append(new_run_remedy(commands.submit(poll), *waivers, stop, loss=Risk.DATA))
     return remedies
 

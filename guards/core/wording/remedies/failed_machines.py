@@ -79,27 +79,27 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
     The remedies suggest a new run with the parameters of `poll`.
     """
     pool, machine = failure.pool, failure.machine
-    submit_command = commands.submit_for_pool(poll, pool, acknowledge=True)
+    run = commands.submit_for_pool(poll, pool, acknowledge=True)
     yield commands.repair_remedy(poll, machine)
 
     # A machine that still waits for its bootstrap data would not be helped by another host.
     has_host = bool(machine.node_name) or machine.has_host
     if not has_host and not machine.awaits_bootstrap_data:
-        yield new_run_remedy(submit_command, Step(f"{machine.name} waits for a host, so add one"))
+        yield new_run_remedy(run, Step(f"{machine.name} waits for a host, so add one"))
 
         machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
             risk = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
-            yield new_run_remedy(submit_command, *_scale_down_steps(poll, pool, machine), loss=risk)
+            yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine), loss=risk)
 
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
         step = Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}")
         is_triggered = pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not stop_outlasts_commit(poll)
         if is_triggered and not poll.parameters.repair:
-            yield replace(new_run_remedy("", step), start=Start.AUTOMATIC)
+            yield replace(new_run_remedy(None, step), start=Start.AUTOMATIC)
         else:
-            yield new_run_remedy(submit_command, step)
+            yield new_run_remedy(run, step)
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:

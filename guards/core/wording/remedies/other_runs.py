@@ -94,7 +94,7 @@ def _are_successors_available(poll: Poll) -> bool:
 
 def stop_run_step(poll: Poll) -> Step:
     """Return the step without which a new run would queue behind the active one."""
-    return Step("stop the active run", commands.cli(poll, "stop"))
+    return commands.stop_step(poll, "stop the active run")
 
 
 def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[Remedy]) -> tuple[Remedy, ...]:
@@ -106,7 +106,7 @@ def remedies_with_start(poll: Poll, start: Start, rule: str, remedies: Iterable[
     for remedy in with_stop_warnings(poll, remedies):
         # A stop, a failure or a refusal is never continued, so only a commit can lead to a run after such a fix.
         follows_a_fix = bool(remedy.first) or look_up_rule(rule).needs_spec_change
-        if remedy.start is None or not remedy.command or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
+        if remedy.start is None or not remedy.run or poll.parameters.automatic_runs is AutomaticRuns.UNKNOWN:
             worded.append(remedy)
         elif not follows_a_fix:
             worded.append(replace(remedy, start=start))
@@ -174,7 +174,7 @@ def suggest_control_plane_run(poll: Poll) -> Iterator[Remedy]:
 
         text = "roll out only the control plane"
         if poll.parameters.budget_scope is BudgetScope.CLUSTER:  # the workers have used up the shared budget
-            command = commands.submit(run_poll, "--budget-scope scope", acknowledge=True)
-            yield new_run_remedy(command, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
+            run = commands.submit_with_budget_per_scope(run_poll, acknowledge=True)
+            yield new_run_remedy(run, text=f"{text}, with a budget of its own", loss=Risk.SAFEGUARDS)
         else:
             yield new_run_remedy(commands.submit(run_poll, acknowledge=True), text=text)

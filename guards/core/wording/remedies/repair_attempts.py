@@ -156,19 +156,19 @@ def attempt_as_remedy(poll: Poll, attempt: RepairAttempt) -> Remedy:
     goal = _describe_goal(poll, attempt, last_copy_names, gets_successor=gets_successor)
     if gets_successor and not attempt.changes_template:
         goal += successor_note(poll, attempt.pool)
-    submit_command = commands.submit_named_machines(simulated_poll)
+    run = commands.submit_named_machines(simulated_poll)
     instructions = list(_instructions_before_the_run(poll, attempt, last_copy_names))
     if_clause = _describe_condition(poll, attempt, last_copy_names)
     risk = _assess_risk(poll, attempt, last_copy_names)
     if not instructions:
-        return new_run_remedy(submit_command, text=f"{if_clause}start a repair run to {goal}", loss=risk)
+        return new_run_remedy(run, text=f"{if_clause}start a repair run to {goal}", loss=risk)
 
     # The "if" clause opens the remedy, so only the first instruction gets it.
     first_instruction, *later_instructions = instructions
-    steps = [Step(if_clause + step.text, step.command) for step in first_instruction]
+    steps = [replace(step, text=if_clause + step.text) for step in first_instruction]
     for instruction in later_instructions:
         steps += instruction
-    return new_run_remedy(submit_command, *steps, text=f"start a repair run to {goal}", loss=risk)
+    return new_run_remedy(run, *steps, text=f"start a repair run to {goal}", loss=risk)
 
 
 def _instructions_before_the_run(

@@ -45,6 +45,7 @@ from guards.core.wording.remedies.stopped_pools import successor_note
 from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.preconditions import PER_MACHINE_RULES
 from guards.shared.storage import Disks
@@ -284,18 +285,20 @@ def _retry_as_remedy(
 
     # A successor that is taken down can fail even the checks that it has already passed.
     defers_checks = preparation.needs_shutdown or not record.awaits_only_workloads
-    submit = _submit_step(poll, successor, defers_checks=defers_checks)
+    run, text = _retry_run(poll, successor), f"start a run that replaces {successor.name}"
+    if defers_checks:
+        text += ", and defers the pending hooks and failing checks"
     pool = find_record_pool(poll, record)
     if pool and not preparation.needs_commit and not lags_behind_its_pool(poll, pool, successor):
-        submit = replace(submit, text=submit.text + successor_note(poll, pool))
+        text += successor_note(poll, pool)
 
     loss = Risk.SAFEGUARDS if _storage_verifies_copies(poll, record) else Risk.DATA
     condition = _retry_condition(poll, successor, loss)
     if not steps:
-        return new_run_remedy(submit.command, text=f"{condition}, {submit.text}", loss=loss)
+        return new_run_remedy(run, text=f"{condition}, {text}", loss=loss)
     first, *others = steps
-    opening = Step(f"{condition}, {first.text}", first.command)
-    return new_run_remedy(submit.command, opening, *others, text=submit.text, loss=loss)
+    opening = replace(first, text=f"{condition}, {first.text}")
+    return new_run_remedy(run, opening, *others, text=text, loss=loss)
 
 
 def _retry_condition(poll: Poll, successor: Machine, loss: Risk) -> str:
@@ -309,17 +312,12 @@ def _retry_condition(poll: Poll, successor: Machine, loss: Risk) -> str:
     return cause + data if loss is Risk.DATA else cause
 
 
-def _submit_step(poll: Poll, successor: Machine, *, defers_checks: bool) -> Step:
-    """Return the step that starts the retry. `defers_checks` adds a note that hooks and checks are postponed."""
-    # With two failed successors, either can keep a check failing. So the command repeats this run's names.
+def _retry_run(poll: Poll, successor: Machine) -> AdvisedRun:
+    # With two failed successors, either can keep a check failing. So the run repeats this run's names.
     names = [record.successor_name for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
-    text = f"start a run that replaces {successor.name}"
-    if defers_checks:
-        text += ", and defers the pending hooks and failing checks"
-    retry_poll = simulate_next_run(poll, repair_machines=tuple(names))
-    return Step(text, commands.submit_named_machines(retry_poll))
+    return commands.submit_named_machines(simulate_next_run(poll, repair_machines=tuple(names)))
 
 
 def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:

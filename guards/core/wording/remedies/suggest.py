@@ -157,7 +157,7 @@ def _ordinary_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> 
     """Return the other runs, and the remedies for machines, pools and stalled replacements."""
     remedies = list(assessment.repair_runs)
     if active:  # there is no point in offering the very run that is in progress
-        remedies = [run for run in remedies if run.commands != (commands.submit(poll),)]
+        remedies = [run for run in remedies if run.actions != (commands.submit(poll),)]
     remedies += _machine_remedies(poll, assessment, active=active)
     for pool in pools_in_order(poll):
         remedies += _missing_machine_remedies(poll, pool)
@@ -197,7 +197,7 @@ def _missing_machine_remedies(poll: Poll, pool: Pool) -> Iterator[Remedy]:
 
 def _with_stop_step(poll: Poll, assessment: _Assessment, remedy: Remedy) -> Remedy:
     """Return the remedy with a step that stops the active run, if the remedy starts a run that must replace it."""
-    if remedy.purpose is not Purpose.RUN or stop_run_step(poll) in remedy.first:
+    if remedy.purpose not in (Purpose.RUN, Purpose.CONTINUE) or stop_run_step(poll) in remedy.first:
         return remedy
     if assessment.needs_repair_run or remedy in assessment.repair_runs:
         return replace(remedy, first=(*remedy.first, stop_run_step(poll)))

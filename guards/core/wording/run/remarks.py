@@ -37,7 +37,7 @@ from guards.shared.messages.remedies import Purpose, Remedy, Risk
 from guards.shared.windows import upcoming_occurrences
 
 COMPARE_CLOCKS = Remedy(
-    "compare the clocks of the management cluster (chronyc tracking, talosctl time)", command="", loss=Risk.NOTHING
+    "compare the clocks of the management cluster (chronyc tracking, talosctl time)", loss=Risk.NOTHING
 )
 
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+import guards
 from guards.core.wording import commands
 from guards.parameters import Scope
 from tests.guards.core.gate.test_holds import SUBMIT, check
@@ -18,33 +19,38 @@ from tests.support.gate.polls import OLD, make_poll, pool_of
         ("workers", {}, " --scope workers"),
         ("control-plane", {"acknowledge": True}, " --scope control-plane --acknowledge"),
         ("workers", {"scope": Scope.ALL}, " --scope all"),
-        ("workers", {"flags": "--budget-scope scope"}, " --budget-scope scope --scope workers"),
     ],
 )
 def test_submit_repeats_the_scope_unless_another_is_given(own, given, flags):
-    assert commands.submit(make_poll(w=OLD, scope=own), **given) == SUBMIT + flags
+    assert str(commands.submit(make_poll(w=OLD, scope=own), **given)) == SUBMIT + flags
 
 
 @pytest.mark.parametrize(("own", "scope"), [("workers", "workers"), ("control-plane", "all")])
 def test_run_that_is_suggested_for_a_pool_covers_it(own, scope):
     poll = make_poll(w=OLD, scope=own)
-    assert commands.submit_for_pool(poll, pool_of(poll, "w")) == f"{SUBMIT} --scope {scope}"
+    assert str(commands.submit_for_pool(poll, pool_of(poll, "w"))) == f"{SUBMIT} --scope {scope}"
 
 
 def test_run_that_is_suggested_for_a_pool_can_acknowledge_the_last_one():
     poll = make_poll(w=OLD)
-    assert commands.submit_for_pool(poll, pool_of(poll, "w"), acknowledge=True) == f"{SUBMIT} --acknowledge"
+    assert str(commands.submit_for_pool(poll, pool_of(poll, "w"), acknowledge=True)) == f"{SUBMIT} --acknowledge"
 
 
 @pytest.mark.parametrize(("repair", "flags"), [(False, "--scope workers"), (True, "--scope workers --repair")])
 def test_repeated_run_keeps_its_scope_and_repair(repair, flags):
-    assert commands.format_rerun_flags(make_poll(scope="workers", repair=repair).parameters) == flags
+    run = commands.submit_without_a_poll(make_poll(scope="workers", repair=repair).parameters)
+    assert str(run) == f"{SUBMIT} {flags}"
+
+
+def test_run_with_a_budget_per_scope_keeps_its_scope():
+    run = commands.submit_with_budget_per_scope(make_poll(w=OLD, scope="workers"))
+    assert str(run) == f"{SUBMIT} --budget-scope scope --scope workers"
 
 
 def test_named_run_keeps_its_scope_repair_and_machines():
     poll = make_poll(scope="workers", repair=True, repairMachines="w-1,w-2")
-    assert commands.submit_named_machines(poll) == f"{SUBMIT} --scope workers --repair --machine w-1 --machine w-2"
-    assert commands.submit_named_machines(make_poll()) == SUBMIT
+    assert str(commands.submit_named_machines(poll)) == f"{SUBMIT} --scope workers --repair --machine w-1 --machine w-2"
+    assert str(commands.submit_named_machines(make_poll())) == SUBMIT
 
 
 def test_hold_that_needs_a_new_run_keeps_the_scope():
@@ -56,7 +62,8 @@ def test_hold_that_needs_a_new_run_keeps_the_scope():
 
 
 @pytest.mark.thorough
-def test_no_decision_builds_its_own_submit_command():
-    own = Path(commands.__file__)
-    files = [each for each in own.parents[1].rglob("*.py") if re.search(r"""["']submit["']""", each.read_text())]
-    assert files == [own]
+def test_no_rule_writes_a_submit_command_itself():
+    """As text, its run would end a stop without a warning."""
+    folder = Path(guards.__file__).parent
+    builds_it = re.compile(r"""(cli|cli_hint|_command)\((poll, )?["']submit["']""")
+    assert [each.name for each in folder.rglob("*.py") if builds_it.search(each.read_text())] == ["advised_runs.py"]

@@ -132,7 +132,7 @@ def test_a_refusal_offers_a_run():
     result = decline_unrequested_run(poll, replace(OLDER, stopped_at=after(-60)), EVENT, None)
     (remedy,) = result.findings[0].remedies
     assert result.decision == result.label == "refused"
-    assert (remedy.text, remedy.command) == ("start a run if you want the rollout", commands.submit(poll))
+    assert (remedy.text, remedy.run) == ("start a run if you want the rollout", commands.submit(poll))
 
 
 @pytest.mark.parametrize(("name", "started"), [("created", ""), ("other", "created")])

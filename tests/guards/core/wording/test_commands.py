@@ -81,7 +81,7 @@ def test_skipping_hooks_names_the_record_the_machine_and_the_time():
 
 
 def test_run_can_be_submitted_without_a_poll():
-    command = commands.submit_without_a_poll(make_poll(workflow_namespace="runs").parameters, CP)
+    command = str(commands.submit_without_a_poll(make_poll(workflow_namespace="runs").parameters, CP))
     assert command == f"capi-rollout submit {CLUSTER} --scope control-plane -n runs"
 
 

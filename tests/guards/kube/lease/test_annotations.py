@@ -29,6 +29,7 @@ from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.remedies import Purpose, Risk, Start
+from guards.shared.runs import RunKind
 from tests.support.core.builders import (
     CP,
     HEALTHY_CP,
@@ -68,6 +69,7 @@ def filled(hint: Any, number: int = 1) -> Any:
         Scope: WORKERS, LifecycleStage: LifecycleStage(1 + number % 2), Phase: list(Phase)[number % 4],
         Stage: list(Stage)[number % 8],
         Risk: Risk.QUORUM, Purpose: Purpose.RUN, HostStage: list(HostStage)[number % 6], Start: Start.MANUAL,
+        RunKind: RunKind.REPAIR,
     }  # fmt: skip
     return plain[hint]
 

@@ -10,6 +10,7 @@ from guards.core.gate.conditions.workloads import baseline_waits, find_broken_wo
 from guards.core.gate.replacements.baselines import build_comparison, waiver_remedies, with_baseline
 from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
 from guards.core.workloads import BaselineReading, CrashingPod, WorkloadReadings, time_until_stuck
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from tests.support.core.builders import NOON
 from tests.support.gate.faults import compared, during, regression, replaced_by, taking
@@ -51,7 +52,7 @@ def test_broken_successor_is_reported_with_the_harmless_commands_and_the_revert(
         safe_remedy("restore a backup"),
         safe_remedy("delete the pod", "kubectl delete pod", Step("delete its claim", "kubectl delete pvc")),
         Remedy("skip", "capi-rollout gate skip", Risk.SAFEGUARDS),
-        new_run_remedy("capi-rollout submit"),
+        new_run_remedy(AdvisedRun()),
     )
     answer = compared(replace(regression(), remedies=(*harmless, *others)))
     without_baseline = replaced_by("w-1", workload_baseline=None, available_at=None)

@@ -241,12 +241,12 @@ def test_hold_that_a_persons_run_would_end_pages_anew_and_offers_that_run_after_
     assert "w-1, w-2" in wait.reason
     first, run, last = wait.remedies
     assert (first, last) == (INSPECT, REVERT)
-    assert (run.command, run.purpose, run.start) == (commands.submit(poll), Purpose.RUN, None)
+    assert (run.run, run.purpose, run.start) == (commands.submit(poll), Purpose.RUN, None)
 
 
 def test_that_run_covers_the_workers_if_they_await_it_too():
     poll = during(owing(released="cp-1 x-1"), cp=OLD, w=NEW, x=OLD, scope="control-plane", **AUTOMATIC)
-    assert with_missing_run(poll, HOLD).remedies[1].command == commands.submit(poll, scope=Scope.ALL)
+    assert with_missing_run(poll, HOLD).remedies[1].run == commands.submit(poll, scope=Scope.ALL)
 
 
 @pytest.mark.parametrize("is_automatic", [False, True])

@@ -130,7 +130,7 @@ def test_what_was_owed_at_the_last_survey_holds_until_there_is_a_new_one():
 def test_machine_that_goes_again_is_held_only_in_an_automatic_run_which_says_so():
     assert holds(during(AGAIN, surveyed(broken()))) == []
     poll = during(AGAIN, surveyed(broken()), **AUTOMATIC)
-    assert commands.submit(poll) in [remedy.command for remedy in holds(poll)[0].remedies if not remedy.first]
+    assert commands.submit(poll) in [remedy.run for remedy in holds(poll)[0].remedies if not remedy.first]
 
 
 def test_hold_for_a_failing_node_says_how_to_make_it_go_first():

@@ -190,7 +190,7 @@ def test_regressions_get_one_inspection_every_fix_and_the_ways_to_accept_them():
     assert fixes == [*WEB.remedies, other.remedies[1], REVERT_COMMIT_REMEDY]
     assert accept.command == f"{commands.close_replacement(poll, RECORD)} --workloads"
     assert "workload/a/web" in waive.first[0].text
-    assert waive.commands == (commands.cli(poll, "stop"), commands.submit(poll))
+    assert waive.actions == (commands.cli(poll, "stop"), commands.submit(poll))
     assert accept.loss is waive.loss is Risk.SAFEGUARDS
 
 

@@ -18,9 +18,9 @@ from guards.core.rollout.rules.between_machines import (
     queued_retry_finding,
 )
 from guards.core.run_state import Preparation
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Wait
 from guards.core.wording import commands
+from guards.shared.messages.remedies import CONTINUE_ROLLOUT_TEXT
 from tests.support.core.builders import NOON, WORKERS, after
 from tests.support.gate.faults import during, owing, prepared, replaced_by
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record, with_machine
@@ -46,9 +46,7 @@ def test_stop_names_the_held_pools_the_called_hooks_and_the_next_run() -> None:
     assert stop.rule == "stopped"
     assert says(stop.gist, "rollout of w stays held")
     assert says(stop.text, stop.gist, "drain", "w-1")
-    assert [(remedy.text, remedy.command) for remedy in stop.remedies] == [
-        (CONTINUE_ROLLOUT_TEXT, commands.submit(poll))
-    ]
+    assert [(remedy.text, remedy.run) for remedy in stop.remedies] == [(CONTINUE_ROLLOUT_TEXT, commands.submit(poll))]
 
 
 def queued(*retried_names, **workflow):

@@ -125,7 +125,7 @@ def test_risk_is_accepted_with_a_waiver_a_stop_and_a_new_run() -> None:
     repair, _rescue, accept, reboot = host_remedies(poll)
     assert (repair, accept.loss, reboot.loss) == (*RISK.remedies, Risk.DATA, Risk.DATA)
     assert "last-copy/pool-a" in accept.first[0].text
-    assert accept.commands == (commands.cli(poll, "stop"), commands.submit(poll))
+    assert accept.actions == (commands.cli(poll, "stop"), commands.submit(poll))
 
 
 @pytest.mark.parametrize("facts", [FAILED, BY_HAND])

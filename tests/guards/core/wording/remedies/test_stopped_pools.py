@@ -1,10 +1,11 @@
 """Advice says so if its run would end a stop."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.request_record import Stop
 from guards.core.stops.pools import pools_held_by_stop
-from guards.core.undone import CONTINUE_ROLLOUT_TEXT
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.remedies.stopped_pools import (
@@ -14,7 +15,8 @@ from guards.core.wording.remedies.stopped_pools import (
     with_stop_warnings,
     without_ordinary_run,
 )
-from guards.shared.messages.remedies import Step, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Step, continue_remedy, new_run_remedy, safe_remedy
+from guards.shared.runs import RunKind
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.faults import during
 from tests.support.gate.polls import NEW, OLD, cases, pool_of
@@ -22,7 +24,7 @@ from tests.support.gate.polls import NEW, OLD, cases, pool_of
 STOPPING, WORKERS_STOPPED = {"is_stopping": True}, {"recorded_stop": Stop((WORKERS,))}
 STOPPED, GOING = during(cp=OLD, workflow=STOPPING), during(cp=OLD)
 RUN = new_run_remedy(commands.submit(STOPPED))
-REPAIR = new_run_remedy(commands.submit(STOPPED, "--repair"))
+REPAIR = new_run_remedy(replace(commands.submit(STOPPED), kind=RunKind.REPAIR))
 
 
 @pytest.mark.parametrize(
@@ -48,7 +50,7 @@ def test_stop_holds_its_pools_that_have_a_machine_to_remove(facts, names):
         (STOPPING, None, True),
         ({"recorded_stop": Stop((CP,))}, None, True),
         (WORKERS_STOPPED, None, False),
-        ({}, safe_remedy("stop the run", commands.cli(GOING, "stop")), True),
+        ({}, new_run_remedy(RUN.run, commands.stop_step(GOING)), True),
         ({}, RUN, False),
     ],
 )
@@ -57,7 +59,7 @@ def test_commit_to_the_control_plane_stays_held_by_a_stop_that_exists_or_is_advi
 
 
 def test_remedy_that_only_starts_an_ordinary_run_is_left_out():
-    kept = (REPAIR, new_run_remedy(RUN.command, Step("edit the config file")), safe_remedy("revert"))
+    kept = (REPAIR, new_run_remedy(RUN.run, Step("edit the config file")), safe_remedy("revert"))
     assert without_ordinary_run(STOPPED, Finding("stopped", "stopped", remedies=(RUN, *kept))).remedies == kept
 
 
@@ -67,11 +69,11 @@ def test_remedy_that_only_starts_an_ordinary_run_is_left_out():
         (RUN, ["cp", "w"]),
         (new_run_remedy(commands.submit(STOPPED, scope=WORKERS)), ["w"]),
         (REPAIR, []),
-        (new_run_remedy(RUN.command, text=CONTINUE_ROLLOUT_TEXT), []),
+        (continue_remedy(RUN.run), []),
     ],
 )
 def test_run_that_ends_a_stop_names_the_pools_that_it_rolls_out_until_the_stop_is_over(remedy, names):
     (warned,) = with_stop_warnings(STOPPED, [remedy])
-    assert warned.text.startswith(remedy.text)
-    assert [pool.name for pool in STOPPED.snapshot.pools if str(pool) in warned.text] == names
+    assert warned.last_step.text.startswith(remedy.text)
+    assert [pool.name for pool in STOPPED.snapshot.pools if str(pool) in warned.last_step.text] == names
     assert with_stop_warnings(GOING, [warned]) == (remedy,)
