@@ -324,7 +324,11 @@ class Parameters(BaseModel):
 
     @property
     def kind(self) -> RunKind:
-        """What the run is for. With both `--replace` and `--repair` it is REPLACE, and the preflight refuses it."""
+        """What the run is for.
+
+        With both `--replace` and `--repair` it is REPLACE, and the preflight refuses it. A rule that must also apply to
+        such a run as a repair tests `repair`.
+        """
         if self.replace_machine:
             return RunKind.REPLACE
         if self.repair:

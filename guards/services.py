@@ -20,6 +20,7 @@ from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
+from guards.shared.runs import RunKind
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment
 from guards.subcommand_parameters import BackstopParameters
@@ -51,7 +52,7 @@ def build_environment(
     if supervises and parameters.compares_workloads:
         workload_monitor = _workload_monitor(parameters, client, environment.tools, stop)
         environment = replace(environment, workloads=workload_monitor)
-    if parameters.replace_machine and subcommand in ("preflight", Scope.CONTROL_PLANE):
+    if parameters.kind is RunKind.REPLACE and subcommand in ("preflight", Scope.CONTROL_PLANE):
         environment = replace(environment, etcd=_host_client(parameters, client, stop))
     return environment
 

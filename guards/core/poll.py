@@ -14,6 +14,7 @@ from typing import Any
 from guards.core.model import Machine, Memoizing, Pool, Snapshot
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 UPDATE_SETTLE_TIME = timedelta(seconds=90)
@@ -145,7 +146,7 @@ class Poll(Memoizing):
                 blocked_worker_pools.append(pool)
 
         are_others_finished = all(_is_finished(self.snapshot, pool) for pool in other_pools)
-        if are_others_finished and not self.parameters.replace_machine:
+        if are_others_finished and self.parameters.kind is not RunKind.REPLACE:
             blocked_worker_pools = [pool for pool in blocked_worker_pools if _is_finished(self.snapshot, pool)]
         return (*blocked_worker_pools, *self.unnamed_pools)
 
@@ -245,7 +246,7 @@ def is_past_min_ready(machine: Machine) -> bool:
 
 def may_be_starting(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is meant to stay, and so new that it may still be booting."""
-    is_to_stay = not machine.outdated_reasons or bool(poll.parameters.replace_machine)
+    is_to_stay = not machine.outdated_reasons or poll.parameters.kind is RunKind.REPLACE
     return is_to_stay and is_recently_created(machine, poll)
 
 

@@ -114,6 +114,14 @@ class Replacement:
     watched_until: datetime | None = None  # when the closed record is forgotten; None until its rollout has finished
     wait_message: Annotated[str, stored_as("waiting_for")] = ""  # for display only
 
+    def is_about(self, machine_name: str) -> bool:
+        """Return whether the record is that machine's: the one that opened it, or the latest that it has removed."""
+        return machine_name in (self.name, self.removed_machine_name)
+
+    def has_begun_to_remove(self, machine_name: str) -> bool:
+        """Return whether the record is that machine's, and a removal has begun. False for an empty name."""
+        return bool(machine_name and self.removal_started_at) and self.is_about(machine_name)
+
     @property
     def awaits_only_workloads(self) -> bool:
         """Whether only the baseline is left to wait for. The data is safe by then."""

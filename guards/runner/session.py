@@ -50,6 +50,7 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
 from guards.shared.durations import format_duration
+from guards.shared.runs import RunKind
 
 _GONE_POLLS = 3
 _GONE_PERIOD = timedelta(seconds=30)
@@ -301,7 +302,8 @@ def _build_last_run(
     parameters: Parameters, poll: Poll, result: Result | None, previous: LastRun | None, now: datetime
 ) -> LastRun:
     """Return the record of this run, still without an exit code. `result` is None while the step runs."""
-    pool_uids = [] if parameters.replace_machine else [pool.uid for pool in poll.pools]  # those that it rolls out
+    # The pools that the run rolls out.
+    pool_uids = [] if parameters.kind is RunKind.REPLACE else [pool.uid for pool in poll.pools]
     return LastRun(
         run_uid=parameters.workflow_uid,
         workflow_name=parameters.workflow_name,

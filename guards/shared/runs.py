@@ -14,3 +14,8 @@ class RunKind(StrEnum):
     """`--repair`, with or without `--machine`: it removes only unavailable machines."""
     REPLACE = "replace"
     """`--replace`, with or without `--machine`: it replaces one named machine, and no other."""
+
+    @property
+    def rolls_out(self) -> bool:
+        """Whether the run takes machines because they are outdated, rather than broken or named."""
+        return self in (RunKind.ORDINARY, RunKind.RETRY)

@@ -29,6 +29,7 @@ from guards.runner.requests import with_start_advice
 from guards.runner.revocation import grants_permits
 from guards.runner.session import LeaseSession, NoOpLeaseSession
 from guards.shared.durations import format_duration
+from guards.shared.runs import RunKind
 from guards.steps.environment import Environment
 from guards.steps.startup import (
     first_poll,
@@ -155,7 +156,7 @@ def remediation_disabled_reason(environment: Environment, parameters: Parameters
         return "maxRemediations is 0"
     if parameters.repair:
         return "a repair run removes only what it permits"
-    if parameters.replace_machine:
+    if parameters.kind is RunKind.REPLACE:
         return "the run replaces only the named machine"
     if not parameters.workflow_uid or not parameters.node_name:
         return "it does not run in a pod of a Workflow"

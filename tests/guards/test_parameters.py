@@ -119,3 +119,7 @@ def test_windows_that_list_no_window_are_not_the_same_as_no_windows() -> None:
     """Otherwise a gate that is never open would always be open."""
     assert Parameters.model_validate({"clusterName": "homelab", "windows": ";"}).windows
     assert not Parameters(cluster_name="homelab").windows
+
+
+def test_only_an_ordinary_run_and_a_retry_roll_out() -> None:
+    assert [kind for kind in RunKind if kind.rolls_out] == [RunKind.ORDINARY, RunKind.RETRY]

@@ -25,6 +25,7 @@ from guards.runner.follower import UnfinishedResult
 from guards.shared.messages.cli_hints import reword_for_python_api
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import ARGO_NAMESPACE
+from guards.shared.runs import RunKind
 from workflows.connect.connection import ConnectRequest, resolve_workload_access
 from workflows.site import Site, SiteError
 from workflows.site.model import as_site
@@ -138,7 +139,7 @@ def submit(  # noqa: PLR0913 - the flags of the command
     with translate_errors():
         open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:
-            if target.parameters.replace_machine:
+            if target.parameters.kind is RunKind.REPLACE:
                 created = _replace(backend, target, dry_run=dry_run)
             else:
                 created = workflow.submit(backend, target, workflow.build_submission(target), dry_run=dry_run)

@@ -26,7 +26,7 @@ def with_unfinished_replacement(situation: Situation) -> Situation:
 
 def _is_replacement_open(situation: Situation, name: str) -> bool:
     records = known_open_replacements(situation) if name else []
-    return any(record.removal_started_at and name in (record.name, record.removed_machine_name) for record in records)
+    return any(record.has_begun_to_remove(name) for record in records)
 
 
 def _name_in_last_run(situation: Situation) -> str:

@@ -20,6 +20,7 @@ import typer
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.shared.naming import SEQUENCE_STARTED_AT
+from guards.shared.runs import RunKind
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
 from workflows.terminal.confirm import confirm, is_interactive
@@ -131,7 +132,7 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     target = options.resolve_target()
     if target.unlisted_cluster_warning:
         print_message(f"warning: {target.unlisted_cluster_warning}")
-    if target.parameters.replace_machine and dry_run is not DryRun.CLIENT:
+    if target.parameters.kind is RunKind.REPLACE and dry_run is not DryRun.CLIENT:
         return _replace(options, target, dry_run, output, _Following(watch, wait, max_wait))
     with _submit(options, target, dry_run, watch) as submission:
         workflow = submission.workflow

@@ -37,6 +37,7 @@ from guards.kube.lease.requests import read_request_record
 from guards.parameters import Scope
 from guards.runner.requests import with_missed_ending
 from guards.shared.messages.remedies import CONTINUE_ROLLOUT_TEXT
+from guards.shared.runs import RunKind
 from workflows.live.mode import read_template_mode
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target, with_control_plane_name
@@ -60,7 +61,7 @@ def describe_new_run(client: Client, target: Target, sequence_started_at: dateti
     # The new run has used no time and replaced no machine yet.
     limits = [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]
     stop_lines = _describe_stop(client, target, poll, lease_state, sequence_started_at)
-    if parameters.replace_machine:  # the rest is about the machines that it leaves alone
+    if parameters.kind is RunKind.REPLACE:  # the rest is about the machines that it leaves alone
         return stop_lines
     warnings = [f"warning: {finding}" for finding in limits]
     return [*stop_lines, *_describe_selection(poll, has_stop=bool(stop_lines)), *_describe_fault(poll), *warnings]
@@ -142,9 +143,9 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
     if not has_lasting_effect(poll, record):
         return []
     stop = f"the stop{format_stop_time(record, 'of')}"
-    if parameters.replace_machine:
+    if parameters.kind is RunKind.REPLACE:
         return [f"This run keeps {stop}."]
-    if parameters.repair or parameters.repair_machines:
+    if parameters.kind in (RunKind.REPAIR, RunKind.RETRY):
         return [f"This run keeps {stop}. A machine that it replaces in a stopped pool gets {SUCCESSOR_SPEC_TEXT}."]
     if (hold := next(control_plane_run_holds(poll), None)) and find_permanent_blocker(poll):
         selection = "the control plane and these pools" if parameters.pools else "every pool"

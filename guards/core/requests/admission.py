@@ -63,6 +63,7 @@ from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy
 from guards.shared.messages.rules import RuleId
 from guards.shared.naming import RUN_RETENTION
+from guards.shared.runs import RunKind
 
 
 def decline_unrequested_run(
@@ -257,7 +258,7 @@ def _new_request(poll: Poll, record: RequestRecord, submission: Submission) -> R
         requested_scope=requested_scope,
         pool_names=parameters.pools,
         spec_fingerprints=fingerprint_specs(snapshot),
-        is_repair=parameters.repair or bool(parameters.repair_machines or parameters.replace_machine),
+        is_repair=parameters.kind is not RunKind.ORDINARY,
         outdated_count=count_outdated(snapshot, parameters.scope),
         no_progress_run_count=no_progress_run_count,
         changes_control_plane=changes_control_plane,

@@ -12,6 +12,7 @@ from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.stops.pools import is_at_rest
 from guards.parameters import Scope
+from guards.shared.runs import RunKind
 
 
 def with_left_pools(poll: Poll, record: RequestRecord, *, adds_unnamed: bool = False) -> RequestRecord:
@@ -33,7 +34,7 @@ def pools_to_resume(poll: Poll, record: RequestRecord) -> tuple[str, ...]:
     """Return the names for the `--pool` of an advised run, which takes no left pool while another is unfinished."""
     if poll.parameters.pools:  # as in `plan --pool`
         return poll.parameters.pools
-    left = [] if poll.parameters.replace_machine else left_pools(poll, record)
+    left = [] if poll.parameters.kind is RunKind.REPLACE else left_pools(poll, record)
     others = [pool for pool in poll.snapshot.pools if left and pool not in left and not pool.is_exempt]
     return tuple(pool.selectors[0] for pool in others if not is_at_rest(poll, pool))
 

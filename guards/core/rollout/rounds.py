@@ -218,7 +218,7 @@ def _find_replacement_name(poll: Poll, machine_name: str) -> str:
     """
     for replacement in tracked_records(poll).replacements:
         is_updated = replacement.is_in_place and replacement.successor_name == machine_name
-        is_removed = machine_name in (replacement.name, replacement.removed_machine_name)
+        is_removed = replacement.is_about(machine_name)
         if replacement.removal_started_at and (is_updated or is_removed):
             return replacement.name
     return ""

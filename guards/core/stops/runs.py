@@ -46,7 +46,7 @@ def why_stop_refuses_trigger(poll: Poll, record: RequestRecord, run: Submission,
 def is_bound(record: RequestRecord, parameters: Parameters) -> bool:
     """Return whether the run is an automatic one or a retry, for which nobody has asked to roll out a held pool."""
     request = request_of_run(record, parameters.workflow_uid)
-    if request is None or parameters.repair or parameters.replace_machine:
+    if request is None or not parameters.kind.rolls_out:
         return False  # the last two take only machines that are down, or that a person has named since
     return not request.is_persons_rollout
 

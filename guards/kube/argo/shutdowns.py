@@ -16,6 +16,7 @@ from guards.kube.fields import creation_time, field_changed_at, get_label, get_s
 from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.naming import ATTENDED_UNTIL, SEQUENCE_STARTED_AT, STOP_AFTER_MACHINE
+from guards.shared.runs import RunKind
 
 RESUBMITTED_LABEL = "workflows.argoproj.io/resubmitted-from-workflow"
 _START_DELAY = timedelta(seconds=5)
@@ -103,7 +104,7 @@ def takes_no_machine(workflow: Object, record: RequestRecord) -> bool:
 
 def is_unattended(workflow: Object, parameters: Parameters, server_now: datetime) -> bool:
     """Return whether the run has `--replace`, and no command promises to wait for its go-ahead."""
-    if not parameters.replace_machine:
+    if parameters.kind is not RunKind.REPLACE:
         return False
     try:
         attended_until = get_time(workflow, "metadata", "annotations", ATTENDED_UNTIL)

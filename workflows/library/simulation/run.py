@@ -18,6 +18,7 @@ from guards.library.results import to_public_findings
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check
+from guards.shared.runs import RunKind
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
@@ -86,7 +87,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     with translate_errors():
         site = as_exportable_site(site)
         target = resolve_target(site, cluster, parameters, namespace=None)
-        if target.parameters.replace_machine:
+        if target.parameters.kind is RunKind.REPLACE:
             raise RunError("simulate plays an upgrade, and cannot take replaceMachine. Next: remove that parameter")
         cluster_entry = find_cluster_entry(site, target.parameters)
         _require_simulated_provider(site, cluster_entry)

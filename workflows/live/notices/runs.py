@@ -25,6 +25,7 @@ from guards.kube.fields import get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, suggest_rerun
 from guards.shared.messages.text import printable
+from guards.shared.runs import RunKind
 from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
 from workflows.live.next_run import cli_command, next_run
@@ -107,7 +108,7 @@ def _unmonitored_since(situation: Situation) -> datetime | None:
 def replace_run_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a note if the active run replaces only one machine."""
     run, poll = situation.active_run, situation.poll
-    if run and poll.parameters.replace_machine:
+    if run and poll.parameters.kind is RunKind.REPLACE:
         impact = "It goes only while its `submit` command keeps running." if machine_to_delete(poll) else ""
         yield Insight(level=Level.INFO, what=f"Run {run.name} {describe_replacement(poll)}", impact=impact)
 

@@ -209,7 +209,7 @@ def _blamed_by(poll: Poll, record: Replacement) -> set[str]:
 def pools_awaiting_a_person(poll: Poll) -> list[Pool]:
     """Return the pools whose next machine a fault holds in this run, and would not in a new run of a person."""
     baseline = rollout_baseline(poll)
-    if poll.parameters.repair or poll.parameters.replace_machine:
+    if not poll.parameters.kind.rolls_out:
         return []
     if baseline is None or not baseline.released_names or not has_fault(poll, baseline):
         return []

@@ -34,6 +34,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
+from guards.shared.runs import RunKind
 
 LAST_COPY_KEY = "last-copy"
 """The key of the refusal that `--machine` lifts."""
@@ -42,7 +43,7 @@ _MIN_CONTROL_PLANE_REPLICAS = 3
 
 def replace_refusals(poll: Poll) -> list[Finding]:
     """Return why the run cannot replace the machine that `--replace` names. Empty once its deletion has begun."""
-    if not poll.parameters.replace_machine:
+    if poll.parameters.kind is not RunKind.REPLACE:
         return []
     if contradictions := list(_contradictions(poll)):
         return contradictions

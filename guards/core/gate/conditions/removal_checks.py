@@ -36,6 +36,7 @@ from guards.core.wording.phrases import join_truncated, names_with_verb
 from guards.parameters import Scope
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 _SILENT_FAULT_DELAY = timedelta(seconds=90)
@@ -167,7 +168,7 @@ def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tupl
 
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         may_skip = check.skip_for_repair and not any(describe_other_outages(poll, machine))
         lacks_word = not is_vouched_for(poll, machine)
         may_pass = lacks_word and (may_skip or replacements_in_the_way(poll, machine))

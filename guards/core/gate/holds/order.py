@@ -27,6 +27,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import new_run_remedy
+from guards.shared.runs import RunKind
 
 
 def rollout_order_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -147,7 +148,7 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
     pinned = poll.run_state.pinned_pools  # the pools as this run has recorded them, by UID
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return False  # a worker's successor comes from its own MachineSet
     if pool.is_topology_managed:
         return False  # Cluster API's topology controller changes the control plane first by itself

@@ -18,12 +18,15 @@ from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
+from guards.shared.runs import RunKind
 
 
 def named_machine(poll: Poll) -> Machine | None:
     """Return the Machine that the run is to replace while it exists. A later one of the same name is another."""
+    if poll.parameters.kind is not RunKind.REPLACE:
+        return None
     pin = poll.run_state.named_machine
-    for machine in poll.snapshot.machines if poll.parameters.replace_machine else ():
+    for machine in poll.snapshot.machines:
         if machine.name == poll.parameters.replace_machine and (pin is None or pin.uid == machine.uid):
             return machine
     return None
@@ -37,7 +40,7 @@ def machine_to_delete(poll: Poll) -> Machine | None:
 
 def named_pool(poll: Poll) -> Pool | None:
     """Return the pool of the named machine, even once that is gone."""
-    if not poll.parameters.replace_machine:
+    if poll.parameters.kind is not RunKind.REPLACE:
         return None
     pin = poll.run_state.named_machine or _first_pin(poll)
     return next((pool for pool in poll.snapshot.pools if pool_key(pool.scope, pool.name) == pin.pool_key), None)
@@ -49,13 +52,12 @@ def started_replacement(poll: Poll) -> Replacement | None:
 
 
 def is_named_replacement(poll: Poll, record: Replacement) -> bool:
-    name = poll.parameters.replace_machine
-    return bool(name and record.removal_started_at) and name in (record.name, record.removed_machine_name)
+    return record.has_begun_to_remove(poll.parameters.replace_machine)
 
 
 def note_named_machine(poll: Poll) -> RunState:
     """Pin the named machine at the run's first poll, and note whether it is down until it leaves."""
-    if not poll.parameters.replace_machine:
+    if poll.parameters.kind is not RunKind.REPLACE:
         return poll.run_state
     pin = poll.run_state.named_machine or _first_pin(poll)
     if machine := machine_to_delete(poll):
@@ -70,7 +72,7 @@ def _first_pin(poll: Poll) -> NamedMachine:
         return NamedMachine(machine.uid, "" if machine.orphan_reason else pool_key(machine.scope, machine.pool))
     name = poll.parameters.replace_machine
     stored = gate_of(poll.snapshot).records.replacements
-    pool_keys = [record.pool_key for record in stored if name in (record.name, record.removed_machine_name)]
+    pool_keys = [record.pool_key for record in stored if record.is_about(name)]
     return NamedMachine(uid="", pool_key=next(iter(pool_keys), ""))
 
 

@@ -24,6 +24,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, waiver_instructions
+from guards.shared.runs import RunKind
 
 MAX_LISTED_VOLUMES = 10
 """How many volumes get a wait of their own. Waits are stored in the Lease, whose size is limited."""
@@ -131,7 +132,7 @@ def _outcomes_about(
 
 def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a scale-down that needs a permit may wipe."""
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return [machine for machine in poll.snapshot.machines_in_pool(pool) if machine is machine_to_delete(poll)]
     next_uids: set[str] = set()
     for removal in predict_removals(poll, pool):
@@ -147,7 +148,7 @@ def _exclude_in_place_updates(poll: Poll, pool: Pool, machines: list[Machine]) -
     Nothing is certain in a pool with surplus machines, which deletes some of them. A control-plane provider
     chooses between update and replacement only once it has the permit.
     """
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return machines  # it is deleted in any case
     if len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) > pool.replicas:
         return machines

@@ -22,6 +22,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import continue_remedy, inspection_remedy
+from guards.shared.runs import RunKind
 
 MADE_WAY_KEY = "made-way"
 """The key of a finding that ends a run so that the one which a person has queued can begin."""
@@ -49,7 +50,7 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
         next_run = queued_runs[0].name if queued_runs else "the next run"
         gist = f"the run was stopped, and leaves {join_truncated(map(str, records))} to {next_run}"
         details += describe_broken_workloads(records, poll.run_state.broken_workloads)
-    elif poll.parameters.replace_machine:
+    elif poll.parameters.kind is RunKind.REPLACE:
         return None
     elif unfinished_pools := [pool.name for pool in poll.pools if predict_removals(poll, pool)]:
         pool_names = join_truncated(unfinished_pools)
@@ -110,7 +111,7 @@ def is_left_to_next_run(poll: Poll) -> bool:
 
 
 def _outdated_successors(poll: Poll) -> list[str]:
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return []  # no commit has outdated the successor of an outdated worker
     successors = [find_successor(poll, record) for record in replacements_to_finish(poll) if record.gone_at]
     return [successor.name for successor in successors if successor and successor.outdated_reasons]

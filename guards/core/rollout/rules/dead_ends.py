@@ -45,6 +45,7 @@ from guards.core.wording.remedies.retry_runs import suggest_retries, with_revert
 from guards.parameters import BudgetScope, Scope
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.runs import RunKind
 
 
 def find_permanent_blocker(poll: Poll, step: Scope = Scope.WORKERS) -> Finding | None:
@@ -157,7 +158,7 @@ def check_retry_names(poll: Poll) -> Iterator[Finding]:
     """
     retryable_names = {record.successor_name for record in retried_records(poll)}
     invalid_names = [name for name in poll.parameters.repair_machines if name not in retryable_names]
-    if invalid_names and not (poll.parameters.repair or poll.parameters.replace_machine):
+    if invalid_names and poll.parameters.kind is RunKind.RETRY:
         names = join_truncated(invalid_names)
         text = f"{names} cannot be retried: only the outdated successor of an open replacement can"
         status_command = commands.cli(poll, "status")

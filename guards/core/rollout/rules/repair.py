@@ -46,6 +46,7 @@ from guards.shared.messages.remedies import (
     suggest_rerun,
 )
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.runs import RunKind
 
 
 def repair_run_violations(poll: Poll) -> Iterator[Finding]:
@@ -67,7 +68,7 @@ def repair_run_violations(poll: Poll) -> Iterator[Finding]:
 
 
 def _run_kind(poll: Poll) -> str:
-    return "run with --replace" if poll.parameters.replace_machine else "repair run"
+    return "run with --replace" if poll.parameters.kind is RunKind.REPLACE else "repair run"
 
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:

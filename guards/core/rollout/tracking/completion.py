@@ -33,6 +33,7 @@ from guards.core.wording.phrases import join_machine_names, join_truncated, name
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 # What one status message names. The rest are only counted.
@@ -43,9 +44,9 @@ _MAX_REASONS_LENGTH = 640  # split among the machines that it names
 
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return _replacement_left(poll, scopes)
-    if poll.parameters.repair:
+    if poll.parameters.kind is RunKind.REPAIR:
         return _repairs_left(poll, scopes)
     skipped_uids = {pool.uid for pool in poll.skipped_pools}
     pools = [pool for pool in pools_in_order(poll) if pool not in poll.unnamed_pools]

@@ -16,11 +16,12 @@ from guards.core.observations import PinnedPool
 from guards.core.poll import Poll, is_recently_created
 from guards.core.run_state import RunState
 from guards.parameters import Scope
+from guards.shared.runs import RunKind
 
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return pool == named_pool(poll)
     pool_pin = poll.run_state.pinned_pools.get(pool.uid)
     was_replacing = pool_pin is not None and not pool_pin.is_idle

@@ -62,6 +62,7 @@ from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.naming import WAIT_OVERDUE_AFTER
+from guards.shared.runs import RunKind
 
 
 def current_notifications(
@@ -86,17 +87,17 @@ def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 
 def _describe_start(poll: Poll) -> str:
     """Say what the run replaces, which a stopped pool is no part of. Empty until a rollout is under way."""
-    if poll.parameters.replace_machine:
+    if poll.parameters.kind is RunKind.REPLACE:
         return f"This run {describe_replacement(poll)}."
     rolling = unpaused_rolling_pools(poll.snapshot)
     if not rolling:
         return ""
-    if poll.parameters.repair:
+    if poll.parameters.kind is RunKind.REPAIR:
         return "This repair run replaces only machines that are down."
 
     parts = []
     released = [str(pool) for pool in rolling if not poll.is_stopped(pool)]
-    if poll.parameters.repair_machines and len(released) < len(rolling):
+    if poll.parameters.kind is RunKind.RETRY and len(released) < len(rolling):
         parts.append(f"This run retries {join_truncated(poll.parameters.repair_machines)}, and keeps the stop.")
     if released:
         parts.append(describe_changes(poll) or f"Cluster API is replacing machines of {join_truncated(released)}.")

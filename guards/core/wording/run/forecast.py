@@ -34,7 +34,7 @@ def deadline_warnings(
         is_assumed = not any(poll.run_state.replacement_durations.values())
         time_left = _estimate_time_left(poll)
 
-    if poll.parameters.repair or poll.parameters.replace_machine or not deadline:
+    if not poll.parameters.kind.rolls_out or not deadline:
         return
     if not time_left or time_used + time_left <= deadline:
         return
@@ -56,7 +56,7 @@ def workflow_size_warnings(poll: Poll, replaced_count: int) -> Iterator[Finding]
     Argo records every hook's pod in the Workflow.
     """
     pending = {pool: count for pool, count in _pending_counts(poll).items() if not pool.is_exempt}
-    if poll.parameters.repair or poll.parameters.replace_machine or not poll.parameters.enforce or not pending:
+    if not poll.parameters.kind.rolls_out or not poll.parameters.enforce or not pending:
         return
 
     machine_bytes = {pool: bytes_per_machine(poll.parameters, pool_key_of(pool)) for pool in pending}

@@ -26,6 +26,7 @@ from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Remedy, Start, sort_by_risk
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable
+from guards.shared.runs import RunKind
 
 _ID_HEX_DIGITS = 16
 _MAX_CAUSE_LENGTH_IN_KEY = 200
@@ -162,11 +163,11 @@ def result_message(
     if result.exit is Exit.DONE:
         lead = sentences.format_success([_describe_counts(run_state) if run_state else "", result.sentence])
         message = build_message(parameters, now, NotificationEvent.FINISHED, lead=lead)
-        if parameters.replace_machine:
+        if parameters.kind is RunKind.REPLACE:
             return replace(message, title=f"{message.cluster}: {parameters.replace_machine} has been replaced")
-        if parameters.repair:
+        if parameters.kind is RunKind.REPAIR:
             return replace(message, title=f"{message.cluster}: the repair run is done")
-        if parameters.repair_machines and poll and any(map(poll.is_stopped, poll.snapshot.pools)):
+        if parameters.kind is RunKind.RETRY and poll and any(map(poll.is_stopped, poll.snapshot.pools)):
             return replace(message, title=f"{message.cluster}: the retry is done")
         return message
 
