@@ -51,8 +51,7 @@ from guards.parameters import RebootMode, Scope
 from guards.probes.bare_metal.sidero_servers import boot_service_nodes, read_servers
 from guards.probes.prober import Prober
 from guards.runner.own_workflow import OwnWorkflowReader
-from guards.runner.permit_writer import age_on_both_clocks
-from guards.runner.renewal import MAX_SNAPSHOT_AGE
+from guards.runner.permit_writer import MAX_SNAPSHOT_AGE, age_on_both_clocks
 from guards.runner.revocation import PermitWithheld
 from guards.runner.session import LeaseSession
 from guards.shared.messages.text import printable

@@ -6,11 +6,11 @@ It acts only on current data, never on a violation inferred from stale Node stat
 from collections.abc import Callable
 
 from guards.core.gate.machines.accounting import is_pool_held
+from guards.core.gate.machines.pauses import pools_not_fully_paused
 from guards.core.model import Pool
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.rollout.rules.budget import check_budget
 from guards.core.rollout.rules.counts import BudgetCounts, count_budgets
-from guards.core.rollout.rules.pause_commands import pools_not_fully_paused
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Scope

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
+from guards.core.gate.machines.pauses import is_rolling, pools_not_fully_paused
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
-from guards.core.rollout.rules.pause_commands import is_rolling, pools_not_fully_paused
 from guards.exits import Exit
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Collection, Iterator, Sequence
 
 from guards.core.gate.machines.accounting import active_overrides, is_pool_held
+from guards.core.gate.machines.pauses import is_rolling, unpaused_rolling_pools
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, is_ready
-from guards.core.rollout.rules.pause_commands import is_rolling, unpaused_rolling_pools
 from guards.exits import Exit
 from guards.kube.ports import ManagementCluster
 from guards.parameters import BudgetScope, Scope

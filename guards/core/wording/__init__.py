@@ -7,6 +7,7 @@ Each part sits directly above the decisions that it describes, and the import co
 - `reports/`: what the gate is doing, and warnings that hold nothing.
 - `remedies/`: what an operator can do about a rollout that does not move, and which run would help.
 - `diagnoses/`: why one machine, permit or host is stuck.
+- `wiping`: the remedies that get a machine wiped, which are withheld if it may have a last copy.
 - `commands` and `phrases`: the commands and the lists of names from which any rule builds a finding.
 
 `Finding` (`guards.core.verdict`), `Remedy` and the rule ids (`guards.shared.messages`) are data, and lie below.

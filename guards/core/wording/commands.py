@@ -14,7 +14,15 @@ from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint, runs_namespace_flag
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, safe_remedy
+from guards.shared.messages.remedies import (
+    Purpose,
+    Remedy,
+    Risk,
+    Step,
+    inspection_remedy,
+    multi_command_remedy,
+    safe_remedy,
+)
 from guards.shared.naming import (
     ARGO_NAMESPACE,
     DELETE_MACHINE,
@@ -29,6 +37,7 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_k
 
 DOCTOR_COMMAND = "capi-rollout doctor"
 CHECK_INSTALLATION = inspection_remedy("check the installation", DOCTOR_COMMAND)
+TURN_ON_THE_GATE = safe_remedy("remove `enforce: false` from rollout.yaml, then repeat capi-rollout install")
 GET_CORE_CONTROLLER = "kubectl get pods -A -o wide -l cluster.x-k8s.io/provider=cluster-api"
 GET_PROVIDERS = "kubectl get deployments -A -l cluster.x-k8s.io/provider"
 FLUX_MANAGER_FLAG = "--field-manager=flux-client-side-apply"
@@ -174,6 +183,16 @@ def override_remedy(poll: Poll, machine: Machine, text: str) -> Remedy:
     if machine.scope is Scope.CONTROL_PLANE:
         text += " (etcd must have its quorum without that machine)"
     return Remedy(text, override_gate(poll, machine), removal_risk(machine))
+
+
+def describe_override(machines_text: str) -> str:
+    """Return the text of an `override_remedy` that lets these machines past a wait."""
+    return f"override the gate, which may destroy data: it skips the checks and hooks of {machines_text}"
+
+
+def close_gate_remedy(command: str) -> Remedy:
+    """Return the remedy that ends an override with this `gate close` command."""
+    return multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
 
 
 def removal_risk(machine: Machine) -> Risk:

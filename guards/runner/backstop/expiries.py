@@ -11,8 +11,8 @@ from pathlib import Path
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import embedded_certificates
 from guards.core.poll import Poll
-from guards.core.requests.expiries import ExpiryDates, expiry_findings
 from guards.core.verdict import Finding
+from guards.core.wording.backstop.expiries import ExpiryDates, expiry_findings
 from guards.shared.naming import talosconfig_key
 from guards.talos.certificate import latest_expiry, parse_pem
 from guards.talos.ports import BadCredential

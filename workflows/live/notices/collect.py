@@ -13,12 +13,12 @@ from guards.core.poll import find_unavailable_machines
 from guards.core.request_record import Ending
 from guards.core.requests.next_start import predict_start
 from guards.core.rollout.rules.budget import find_budget_violations
-from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.visibility import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.wording.commands import describe_machines, kubectl
 from guards.core.wording.diagnoses.new_machines import is_starting
 from guards.core.wording.remedies.other_runs import remedies_with_start
+from guards.core.wording.remedies.pause_commands import pause_commands, pause_remedy
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.core.wording.run.remarks import collect_info_findings

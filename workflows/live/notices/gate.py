@@ -18,9 +18,9 @@ from collections.abc import Iterator
 from guards.core.gate.machines.accounting import active_overrides, find_pool_able_to_use, gate_of, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
-from guards.core.rollout.rules.pause_commands import pause_commands, pause_remedy
-from guards.core.wording.commands import CHECK_INSTALLATION, trigger_reconcile
+from guards.core.wording.commands import CHECK_INSTALLATION, close_gate_remedy, trigger_reconcile
 from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.pause_commands import pause_commands, pause_remedy
 from guards.shared.messages.remedies import Purpose, multi_command_remedy, safe_remedy
 from guards.shared.messages.text import printable
 from workflows.live.gate import Liveness, admitted_permits, is_gate_active
@@ -93,10 +93,7 @@ def override_notices(poll: Poll) -> Iterator[Insight]:
             impact = "Its machines need permits again, but can still be deleted with their pool."
         if override.lasts_until_removed and override.has_expired(poll.snapshot.server_time):
             impact += " It has expired, and the backstop has not removed it yet."
-        close = cluster_command("gate close", poll.snapshot)
-        remedies.append(
-            multi_command_remedy("if the override is no longer needed, close the gate", [close], Purpose.BRAKE)
-        )
+        remedies.append(close_gate_remedy(cluster_command("gate close", poll.snapshot)))
 
         subject = f"{override.kind} {override.name}"
         message = f"{subject} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"

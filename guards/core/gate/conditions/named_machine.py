@@ -69,8 +69,10 @@ def _contradictions(poll: Poll) -> Iterator[Finding]:
     parameters = poll.parameters
     name = parameters.replace_machine
     if not parameters.enforce:
-        gate = safe_remedy("remove `enforce: false` from rollout.yaml, then repeat capi-rollout install")
-        yield _refusal(f"Cluster {poll.snapshot.cluster.name} is in watch mode, and --replace needs the gate", gate)
+        yield _refusal(
+            f"Cluster {poll.snapshot.cluster.name} is in watch mode, and --replace needs the gate",
+            commands.TURN_ON_THE_GATE,
+        )
     if parameters.repair or parameters.pools or set(parameters.repair_machines) - {name}:
         alone = new_run_remedy(commands.submit_replacement(poll, name), text=f"replace only {name}")
         yield _refusal("--replace takes one machine, so it excludes --repair, --pool and any other --machine", alone)

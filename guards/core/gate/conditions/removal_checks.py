@@ -176,7 +176,7 @@ def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tupl
         return commands.repair_remedy(poll, machine), way_out
     if any(record.successor_name == machine.name for record in open_replacements(poll)):
         return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
-    text = f"override the gate, which may destroy data: it skips the checks and hooks of {machine.name}"
+    text = commands.describe_override(machine.name)
     return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
 
 

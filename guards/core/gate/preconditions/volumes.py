@@ -7,7 +7,6 @@ holds no data, so none of them concerns it.
 
 from collections.abc import Collection, Iterable, Iterator
 
-from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.machines.order import exclude_deleting
@@ -22,6 +21,7 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import commands
+from guards.core.wording.wiping import marking_remedy
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, waiver_instructions
 from guards.shared.runs import RunKind

@@ -16,7 +16,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import scope_of_pool_name
 from guards.shared.canary import pool_key
-from guards.shared.messages.remedies import inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
 from guards.shared.messages.text import did_you_mean
 
 _MAX_LISTED_POOLS = 20
@@ -28,9 +28,8 @@ def check_pool_names(poll: Poll) -> Iterator[Finding]:
         return
     subject = f"Cluster {poll.snapshot.cluster.name}"
     if not poll.parameters.enforce:
-        remedy = safe_remedy("remove `enforce: false` from rollout.yaml, then repeat capi-rollout install")
         text = "is in watch mode, and only the gate can hold the pools that a run does not name"
-        yield Finding("pool", text, subject=subject, remedies=(remedy,))
+        yield Finding("pool", text, subject=subject, remedies=(commands.TURN_ON_THE_GATE,))
         return
 
     for name in poll.parameters.pools:

@@ -1,5 +1,5 @@
 """What the backstop announces between runs. `guards.core.requests.reminders` decides when a notice is due.
 
 Start at `notices`, which adds `machine_problems`, `stop_notices` after a stop, and `blocked_sync` under Argo CD.
-`open_gates` reminds of an override that never expires.
+`open_gates` reminds of an override that never expires, and `expiries` warns of credentials that do.
 """

@@ -8,7 +8,6 @@ from guards.core.poll import Poll
 from guards.core.requests.reminders import BackstopNotice
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.shared.messages.remedies import Purpose, multi_command_remedy
 from guards.shared.messages.text import printable
 
 _MAX_NOTE_LENGTH = 200  # the finding quotes free text from whoever opened the gate
@@ -24,8 +23,7 @@ def endless_override_notice(poll: Poll) -> BackstopNotice | None:
     if not overdue:
         return None
 
-    command = commands.cli(poll, "gate close")
-    close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
+    close = commands.close_gate_remedy(commands.cli(poll, "gate close"))
     findings = []
     for override in overdue:
         note = printable(f"{override.created_by}: {override.reason}", _MAX_NOTE_LENGTH)

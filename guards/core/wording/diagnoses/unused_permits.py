@@ -16,7 +16,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
-from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.accounting import (
     count_worst_case_down,
     find_pool_able_to_use,
@@ -33,6 +32,7 @@ from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.back_off import MAX_BACK_OFF, max_retry_delay, uses_back_off
+from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, multi_command_remedy, safe_remedy

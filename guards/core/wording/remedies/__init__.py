@@ -5,4 +5,5 @@
 - What such a run does to a stop: `stopped_pools`.
 - A worker that the gate keeps from its MachineHealthCheck: `held_workers`.
 - A wait that lasts too long: `overdue`, and `skipping` for `gate skip`.
+- A hook that has failed: `failed_hooks`. Controllers that the gate does not hold: `pause_commands`.
 """

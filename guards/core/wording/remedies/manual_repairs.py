@@ -10,7 +10,6 @@ The gate does not hold a manual delete, so the operator must verify that etcd ke
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.core.gate.conditions.remedies import marking_remedy
 from guards.core.gate.machines.etcd_evidence import has_talos_control_plane, objections_of_members
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
@@ -24,6 +23,7 @@ from guards.core.wording import commands
 from guards.core.wording.diagnoses.unused_permits import passed_over_members
 from guards.core.wording.phrases import join_truncated
 from guards.core.wording.remedies.replace_runs import removal_remedies
+from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
 

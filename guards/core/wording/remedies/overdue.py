@@ -10,7 +10,6 @@ gate lets through.
 import shlex
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.remedies import overrides_unless_last_copy
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import build_comparison, skip_workloads_remedy, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
@@ -24,6 +23,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import skip_hooks_remedies, skip_or_close_remedies
+from guards.core.wording.wiping import overrides_unless_last_copy
 from guards.shared.messages.remedies import (
     Purpose,
     Remedy,
@@ -122,7 +122,7 @@ def _override_remedies(poll: Poll, wait: Wait, started: list[Replacement]) -> It
     delayed_machines = _find_delayed_machines(poll, wait)
     if not delayed_machines:
         return
-    text = f"override the gate, which may destroy data: it skips the checks and hooks of {wait.delayed_machines_text}"
+    text = commands.describe_override(wait.delayed_machines_text)
     for replacement in started[:_MAX_REPLACEMENTS_IN_WARNING]:
         text += f", and {replacement.skip_warning_message}"
     override = commands.override_remedy(poll, delayed_machines[0], text)

@@ -27,7 +27,6 @@ from guards.core.wording.phrases import join_truncated
 from guards.core.wording.remedies.manual_repairs import manual_repair_findings
 from guards.core.workloads import WorkloadBaseline
 from guards.shared.messages import sentences
-from guards.shared.messages.remedies import Purpose, multi_command_remedy
 from guards.shared.messages.text import printable
 from guards.shared.node_test import NodeTest
 
@@ -177,8 +176,7 @@ def _override_findings(poll: Poll) -> Iterator[Finding]:
 
         author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
         text = f"opened{override.expiry_suffix} by {author_and_reason}"
-        command = commands.cli(poll, "gate close")
-        close = multi_command_remedy("if the override is no longer needed, close the gate", [command], Purpose.BRAKE)
+        close = commands.close_gate_remedy(commands.cli(poll, "gate close"))
         yield Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
 
 

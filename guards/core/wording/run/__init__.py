@@ -1,5 +1,7 @@
 """Turn a poll into status messages, log lines, events and notifications.
 
-`notifications` defines a notification, and `active_run` decides which ones a poll gives rise to. `forecast` warns about
-a run's size or deadline. To log something that does not affect the run, add a function to `remarks`.
+- How a run starts and a step ends: `status`, and `named_machine` for `--replace`.
+- What a notification is: `notifications`. Which ones a poll gives rise to: `active_run`, and `stop_pages` for a stop.
+- What a poll logs: `log_lines` and `machine_events`. For something that does not affect the run, add to `remarks`.
+- A run that is too large, or outlasts its deadline: `forecast`.
 """

@@ -14,6 +14,7 @@ from dataclasses import replace
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.gate.preconditions.blocking import is_precondition_wait
 from guards.core.lease_state import ActionState, RemediationRecord
 from guards.core.model import Machine
@@ -21,8 +22,6 @@ from guards.core.poll import Poll, may_be_starting
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.counts import spare_worker_uids
 from guards.core.rollout.rules.down_machines import check_budget_left
-from guards.core.rollout.rules.named_machine import describe_replacement
-from guards.core.rollout.rules.pause_commands import pause_commands, unpaused_rolling_pools
 from guards.core.rollout.rules.requirements import check_not_paused
 from guards.core.rollout.tracking.attention import (
     BLOCKED_CAUSE,
@@ -46,10 +45,12 @@ from guards.core.wording.diagnoses.freed_hosts import urgent_spare_host_findings
 from guards.core.wording.phrases import join_truncated, with_causes
 from guards.core.wording.remedies.held_workers import rejected_remediation_findings
 from guards.core.wording.remedies.overdue import remedies_for_wait
+from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.core.wording.remedies.suggest import down_machine_remedies, suggest_remedies
 from guards.core.wording.reports.certificates import describe_due_expiry, find_held_rotation, rotation_finding
 from guards.core.wording.reports.gate_summary import hidden_workload_findings, outline_gate
 from guards.core.wording.reports.storage_setup import upcoming_storage_failures
+from guards.core.wording.run.named_machine import describe_replacement
 from guards.core.wording.run.notifications import (
     Message,
     NotificationEvent,

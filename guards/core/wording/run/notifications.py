@@ -12,13 +12,13 @@ from datetime import datetime
 from enum import StrEnum
 
 from guards.core.poll import Poll
-from guards.core.rollout.rules.pause_commands import pause_remedy
 from guards.core.rollout.tracking.attention import are_all_available
 from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.core.wording.phrases import format_count
 from guards.core.wording.remedies.other_runs import findings_with_start
+from guards.core.wording.remedies.pause_commands import pause_remedy
 from guards.core.wording.run.stop_pages import is_quiet_stop
 from guards.exits import Exit
 from guards.parameters import Parameters

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from guards.core.lease_state import ActionState
-from guards.core.rollout.rules.pause_commands import pause_commands
 from guards.core.verdict import Finding, Result, Verdict
+from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.core.wording.run.active_run import current_notifications
 from guards.core.wording.run.notifications import NotificationEvent, result_message
 from guards.exits import Exit

@@ -4,15 +4,16 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.model import Snapshot, Strategy
 from guards.core.observations import LifecycleStage, Milestone, Progress
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.rollout.rules.pause_commands import pause_commands, unpaused_rolling_pools
 from guards.core.rollout.rules.spec_changes import find_fatal_changes, spec_change_verdict
 from guards.core.rollout.tracking.progress import lifecycle_stage_of, note_milestones
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
+from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.shared.values import Ready
 from tests.support.core.builders import (
     CLUSTER,

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.outdated import is_outdated
+from guards.core.gate.machines.pauses import has_unpaused_object, has_unpaused_update, pools_not_fully_paused
 from guards.core.model import Pool, Snapshot
 from guards.core.wording.commands import FLUX_MANAGER_FLAG
 from guards.parameters import Scope
@@ -18,49 +18,12 @@ from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 _DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
-def is_rolling(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether the pool has an unfinished rollout, paused or not."""
-    is_deleting = any(machine.deleting_since is not None for machine in snapshot.machines_in_pool(pool))
-    return is_deleting or is_outdated(snapshot, pool)
-
-
-def unpaused_rolling_pools(snapshot: Snapshot) -> tuple[Pool, ...]:
-    """Return the unpaused pools with an unfinished rollout, even those outside the run's scope."""
-    return tuple(pool for pool in snapshot.pools if not pool.paused_object_names and is_rolling(snapshot, pool))
-
-
-def pools_not_fully_paused(snapshot: Snapshot) -> tuple[Pool, ...]:
-    """Return the pools whose rollout is not fully paused: a controller can still create, delete or update a machine.
-
-    Pausing a MachineDeployment does not pause its MachineSets, so each MachineSet must be paused as well.
-    """
-    pools = []
-    for pool in snapshot.pools:
-        if is_rolling(snapshot, pool) and (_has_unpaused_object(pool) or _has_unpaused_update(snapshot, pool)):
-            pools.append(pool)
-    return tuple(pools)
-
-
-def _has_unpaused_object(pool: Pool) -> bool:
-    """Return whether the pool or any of its MachineSets is not paused."""
-    if not pool.is_paused:
-        return True
-    return any(f"MachineSet {machine_set.name}" not in pool.paused_object_names for machine_set in pool.machine_sets)
-
-
-def _has_unpaused_update(snapshot: Snapshot, pool: Pool) -> bool:
-    """Return whether one of the pool's machines is being updated in place, and no pause stops that."""
-    if snapshot.cluster.paused:
-        return False
-    return any(machine.in_place_update_message and not machine.paused for machine in snapshot.machines_in_pool(pool))
-
-
 def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
     """Return the kubectl commands that pause the rolling pools, except those already stopped by the gate or a pause."""
     annotate = f"kubectl -n {snapshot.cluster.namespace} annotate"
     commands = list(_pause_update_commands(snapshot))
     for pool in pools_not_fully_paused(snapshot):
-        if not _has_unpaused_object(pool):
+        if not has_unpaused_object(pool):
             continue  # only its in-place updates go on, and pausing the pool does not stop those
         if is_pool_held(snapshot, pool) or _is_paused_at_full_size(snapshot, pool):
             continue
@@ -80,7 +43,7 @@ def _pause_update_commands(snapshot: Snapshot) -> tuple[str, ...]:
     The Machine controller performs such updates. It keeps going if you only pause the pool or annotate the Cluster.
     """
     cluster = snapshot.cluster
-    if not any(_has_unpaused_update(snapshot, pool) and not is_pool_held(snapshot, pool) for pool in snapshot.pools):
+    if not any(has_unpaused_update(snapshot, pool) and not is_pool_held(snapshot, pool) for pool in snapshot.pools):
         return ()
 
     patch = f"patch {CLUSTERS} {cluster.name} --type merge -p '{PAUSE_CLUSTER_PATCH}'"
