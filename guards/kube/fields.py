@@ -44,24 +44,25 @@ def _quote(value: object) -> str:
 
 def get_field(obj: Object, *path: str) -> Any:
     """Return the value at the path, or None if any part is absent or null. Raise Malformed if a parent is no object."""
+    return _get_typed(obj, path, object, "anything")
+
+
+def _get_typed(obj: Object, path: tuple[str, ...], expected_type: type, type_description: str) -> Any:
+    """Return the value at the path, or None if it is absent. Raise Malformed if it has another type."""
     value: Any = obj
-    for depth, key in enumerate(path):
-        if value is None:
-            return None
+    depth = 0  # `enumerate` would take a third of the time of this function, which is called more than any other
+    for key in path:
         if not isinstance(value, dict):
+            if value is None:
+                return None
             parent_path = path[:depth]
             raise field_error(
                 obj, f"{'.'.join(parent_path)} is {type(value).__name__}, expected an object", parent_path
             )
         value = value.get(key)
-    return value
-
-
-def _get_typed(obj: Object, path: tuple[str, ...], expected_type: type, type_description: str) -> Any:
-    """Return the value at the path, or None if it is absent. Raise Malformed if it has another type."""
-    value = get_field(obj, *path)
-    if value is None:
-        return None
+        depth += 1  # noqa: SIM113
+    if value is None or type(value) is expected_type:
+        return value
     is_bool_for_int = expected_type is int and isinstance(value, bool)  # in Python, a bool is an int
     if not isinstance(value, expected_type) or is_bool_for_int:
         raise field_error(obj, f"{'.'.join(path)} is {_quote(value)}, expected {type_description}", path)

@@ -6,6 +6,7 @@ Leases, RolloutPermits and Workflows outlive the release that wrote them, so the
 """
 
 import dataclasses
+from functools import cache
 from typing import Any, get_args
 
 from pydantic import Field
@@ -17,6 +18,7 @@ def stored_as(key: str) -> Any:
     return Field(alias=key)
 
 
+@cache
 def stored_key(field: dataclasses.Field[Any]) -> str:
     """Return the JSON key of a dataclass field: the one given to `stored_as`, or else its name."""
     for annotation in get_args(field.type):

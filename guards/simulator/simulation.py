@@ -14,10 +14,11 @@ Watches have no stream of events. Each change of a record adds its kind to the s
 that set contains a watched kind.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
+from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar
 
 from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, Kind, pluralize_kind
@@ -156,8 +157,7 @@ class Simulation(World):
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._admit_request("list", kind, namespace)
-        records = [record for record in self.records_of_kind(kind.name) if _matches_selector(record.labels, labels)]
-        records.sort(key=lambda record: record.name)
+        records = sorted(_select(self.records_of_kind(kind.name), labels), key=attrgetter("name"))
         return [read(self._render_at_version(record, version)) for record in records]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
@@ -207,14 +207,14 @@ class Simulation(World):
             self._watched[kind.name] = kind
 
     def objects(self) -> tuple[Object, ...]:
-        """Return the objects in the Cluster's namespace, without making a request."""
-        objects = []
+        """Return the objects in the Cluster's namespace, without making a request. The caller must not change them."""
+        objects: list[Object] = []
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
-            for record in self.records_of_kind(kind):
-                if kind in self.talos_kinds_at_v1beta1:
-                    objects.append(self._render_at_version(record, community.VERSION))
-                else:
-                    objects.append(self._render(record))
+            records = self.records_of_kind(kind)
+            if kind in self.talos_kinds_at_v1beta1:
+                objects += [self._render_at_version(record, community.VERSION) for record in records]
+            else:
+                objects += map(self._render_shared, records)
         return tuple(objects)
 
     # Argo
@@ -325,20 +325,24 @@ class Simulation(World):
         return rendered
 
     def _render(self, record: ObjectRecord) -> Object:
-        """Return the API object, cached by resourceVersion, with shallow copies of its metadata, spec and status."""
-        if isinstance(record, StoredObject):
+        """Return the API object for a client, with its own shallow copies of the metadata, spec and status."""
+        rendered = self._render_shared(record)
+        return {key: value.copy() if type(value) is dict else value for key, value in rendered.items()}
+
+    def _render_shared(self, record: ObjectRecord) -> Object:
+        """Return the API object, cached by resourceVersion."""
+        cached = self._render_cache.get(record.uid)
+        if cached is not None and cached.resource_version == record.resource_version:
+            return cached.body
+        if isinstance(record, StoredObject):  # not cached, because its body is changed in place
             group, version = UNMANAGED_KIND_VERSIONS[record.kind]
             return render_stored(record, f"{group}/{version}")
 
-        cached = self._render_cache.get(record.uid)
-        if cached is not None and cached.resource_version == record.resource_version:
-            rendered = cached.body
-        else:
-            rendered = render(record, self.capi_version, self.namespace)
-            if record.omitted_status_parts:
-                rendered = omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
-            self._render_cache[record.uid] = _CachedObject(record.resource_version, rendered)
-        return {key: dict(value) if isinstance(value, dict) else value for key, value in rendered.items()}
+        rendered = render(record, self.capi_version, self.namespace)
+        if record.omitted_status_parts:
+            rendered = omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
+        self._render_cache[record.uid] = _CachedObject(record.resource_version, rendered)
+        return rendered
 
 
 def _check_precondition(subject: str, field: str, *, expected: str, actual: str) -> None:
@@ -346,16 +350,14 @@ def _check_precondition(subject: str, field: str, *, expected: str, actual: str)
         raise Conflict(f"{subject}: {field} in precondition: {expected}, {field} in object meta: {actual}")
 
 
-def _matches_selector(labels: Mapping[str, str], selector: str) -> bool:
-    """Evaluate comma-separated terms of the forms `key`, `key=value` and `key!=value`."""
+def _select(records: list[ObjectRecord], selector: str) -> list[ObjectRecord]:
+    """Keep the records whose labels match comma-separated terms of the forms `key`, `key=value` and `key!=value`."""
     for term in filter(None, selector.split(",")):
         key, equals, value = term.partition("=")
         if key.endswith("!"):
-            matches = labels.get(key.removesuffix("!")) != value
+            records = [record for record in records if record.labels.get(key.removesuffix("!")) != value]
         elif equals:
-            matches = labels.get(key) == value
+            records = [record for record in records if record.labels.get(key) == value]
         else:
-            matches = key in labels
-        if not matches:
-            return False
-    return True
+            records = [record for record in records if key in record.labels]
+    return records

@@ -15,6 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from random import Random
+from typing import cast
 
 from guards.simulator.admission import Admission
 from guards.simulator.engine import Engine
@@ -176,7 +177,7 @@ class ClusterState(ABC):
 
     def machines(self, pool: PoolRecord | None = None) -> list[MachineRecord]:
         """The Machines, deleting ones included, in the order of their creation."""
-        machines = [record for record in self.records_of_kind("Machine") if isinstance(record, MachineRecord)]
+        machines = cast("list[MachineRecord]", self.records_of_kind("Machine"))
         if pool is None:
             return machines
         return [machine for machine in machines if machine.pool is pool]

@@ -13,6 +13,7 @@ T = TypeVar("T")
 NAMESPACE = "simulated"
 DAEMON_SET = "node-driver"
 _COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+_NODE_NAME_FIELDS = {"Node": "metadata.name", "Pod": "spec.nodeName"}
 _LABELS = {"app": DAEMON_SET}
 _POD_SPEC: Object = {"containers": [{"name": "driver", "image": "node-driver"}]}
 
@@ -30,23 +31,29 @@ class SimulatedWorkloads:
         return any(machine.is_serving and machine not in self._old_machines for machine in self._world.machines())
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
-        results = []
-        for api_object in self._objects():
-            if api_object["kind"] == kind.name and _is_selected(api_object, namespace, labels, kind.field_selector):
-                results.append(read(api_object))
-        return results
+        candidates = self._render(kind.name, kind.field_selector)
+        return [read(each) for each in candidates if _is_selected(each, namespace, labels, kind.field_selector)]
 
-    def _objects(self) -> Iterator[Object]:
-        yield _render_daemon_set()
+    def _render(self, kind_name: str, fields: str) -> Iterator[Object]:
+        """Yield the objects of a kind. If `fields` names a Node, skip those of the other Nodes."""
+        if kind_name == "DaemonSet":
+            yield _render_daemon_set()
+        if kind_name not in _NODE_NAME_FIELDS:
+            return
+        field, _, value = fields.partition("=")
+        is_for_one_node = field == _NODE_NAME_FIELDS[kind_name]
         for machine in self._world.machines():
-            if machine.node is None or machine.node.removed:
+            node = machine.node
+            if node is None or node.removed or (is_for_one_node and node.name != value):
                 continue
-            yield _render_node(machine.node)
+            if kind_name == "Node":
+                yield _render_node(node)
+                continue
             is_new = machine not in self._old_machines
-            yield _render_daemon_pod(machine.node, crashes=self.crashes_on_new_nodes and is_new)
+            yield _render_daemon_pod(node, crashes=self.crashes_on_new_nodes and is_new)
             if machine.pool is self._world.control_plane:
                 for component in _COMPONENTS:
-                    yield _render_mirror_pod(machine.node, component)
+                    yield _render_mirror_pod(node, component)
 
 
 def _is_selected(api_object: Object, namespace: str, labels: str, fields: str) -> bool:

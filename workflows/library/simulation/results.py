@@ -4,11 +4,11 @@ A `Moment` is a copy of the simulated cluster at one point in time. A test can u
 held throughout a rollout, for example that `guards.within_budget` always passed.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from guards.library.arguments import PhaseName
 from guards.library.cluster import Cluster
@@ -96,15 +96,6 @@ class SimulatedRun:
         return self.succeeded
 
 
-class _MachineState(NamedTuple):
-    """The properties of a machine whose change is worth a new Moment."""
-
-    name: str
-    is_serving: bool
-    is_ready: bool
-    deleted_at: datetime | None
-
-
 class MomentRecorder:
     """Takes a `Moment` whenever a machine changes."""
 
@@ -113,7 +104,7 @@ class MomentRecorder:
         self._world = world
         self._run_parameters = values
         self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
-        self._last_states: list[_MachineState] = []
+        self._last_states: Sequence[object] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}  # in the order of their removal
         world.event_callbacks.append(self._record_change)
@@ -143,10 +134,7 @@ class MomentRecorder:
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
-        states = [
-            _MachineState(machine.name, machine.is_serving, machine.is_reported_ready(), machine.deleted)
-            for machine in machines
-        ]
+        states = [(each.name, each.is_serving, each.is_reported_ready(), each.deleted) for each in machines]
         if states == self._last_states:
             return
 
