@@ -12,6 +12,8 @@ The names in `__all__` are stable; the modules that define them may move.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from guards.shared.speed import rare_garbage_collection
+
 if TYPE_CHECKING:
     from workflows.exporter.files import export
     from workflows.library.drill import DrillResult, drill
@@ -212,7 +214,8 @@ if not TYPE_CHECKING:  # a type checker would otherwise accept any misspelt name
         if name not in _DEFINITIONS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         module, attribute = _DEFINITIONS[name]
-        return getattr(import_module(module), attribute)
+        with rare_garbage_collection():
+            return getattr(import_module(module), attribute)
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *__all__})

@@ -22,6 +22,7 @@ from guards.core.lease_state import LeaseState
 from guards.core.observations import LifecycleStage
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
+from guards.shared.speed import remember_last
 
 _MAX_RESTART_GAP = timedelta(minutes=5)
 """The most time that a pod restart can add to a run's timers.
@@ -73,6 +74,7 @@ def _keep_whole_run_fields(run_state: RunState) -> RunState:
     return RunState(**{name: getattr(run_state, name) for name in _WHOLE_RUN_FIELD_NAMES})
 
 
+@remember_last
 def extract_persisted_state(run_state: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 
@@ -83,13 +85,13 @@ def extract_persisted_state(run_state: RunState) -> RunState:
         is_starting_or_deleting = milestone.stage != LifecycleStage.READY
         if is_starting_or_deleting or uid in run_state.down_since:
             milestones[uid] = milestone
-    persisted_state = RunState(**{field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS})
-    return replace(persisted_state, milestones=milestones)
+    values = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
+    return RunState(**values | {"milestones": milestones})
 
 
 def is_same_state(run_state: RunState, other: RunState) -> bool:
     """Return whether two persisted run states are equal, ignoring the fields that change at every poll."""
-    return all(getattr(run_state, name) == getattr(other, name) for name in _STABLE_FIELD_NAMES)
+    return run_state is other or all(getattr(run_state, name) == getattr(other, name) for name in _STABLE_FIELD_NAMES)
 
 
 def restore_run_state(run_state: RunState, renewed_at: datetime, now: datetime) -> RunState:

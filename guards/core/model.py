@@ -397,6 +397,14 @@ class Memoizing:
         result: T = self.memoized_results[compute]
         return result
 
+    def memoize_for(self, pool: Pool, compute: Callable[[Self, Pool], T]) -> T:
+        """Return `compute(self, pool)`, calling it only the first time for this very Pool object."""
+        key = (compute, id(pool))
+        if key not in self.memoized_results:
+            self.memoized_results[key] = (compute(self, pool), pool)  # no other object can get the ID of a kept one
+        result: T = self.memoized_results[key][0]
+        return result
+
     @cached_property
     def memoized_results(self) -> dict[Any, Any]:
         """The cached results, keyed by the function that computed them."""
@@ -446,7 +454,7 @@ class Snapshot(Memoizing):
     def machines_in_pool(self, pool: Pool) -> tuple[Machine, ...]:
         return self._by_pool.get((pool.scope, pool.name), ())
 
-    @property
+    @cached_property
     def server_time(self) -> datetime:
         """Return the time of this poll on the API server's clock, which the objects' timestamps use."""
         return self.taken_at + self.server_clock_offset

@@ -9,6 +9,7 @@ server's, `Snapshot.server_time`. Use `timestamp_age` for those.
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
 from guards.core.model import Machine, Memoizing, Pool, Snapshot
@@ -17,6 +18,7 @@ from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
 from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
+_NO_TIME = timedelta(0)
 UPDATE_SETTLE_TIME = timedelta(seconds=90)
 """How long to wait after an in-place update reports that it has ended.
 
@@ -78,9 +80,9 @@ class Poll(Memoizing):
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
         """Return the machines that this run covers, including orphaned ones with the Cluster's labels."""
+        machines = tuple(chain.from_iterable(map(self.snapshot.machines_in_scope, self.scopes)))
         left_out = {machine.uid for pool in self.unnamed_pools for machine in self.snapshot.machines_in_pool(pool)}
-        machines = (machine for scope in self.scopes for machine in self.snapshot.machines_in_scope(scope))
-        return tuple(machine for machine in machines if machine.uid not in left_out)
+        return tuple(machine for machine in machines if machine.uid not in left_out) if left_out else machines
 
     @property
     def paused_objects(self) -> tuple[str, ...]:
@@ -174,6 +176,8 @@ class Poll(Memoizing):
         Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
         consecutive polls.
         """
+        if all(getattr(self.run_state, name) is value for name, value in changes.items()):
+            return self
         poll = replace(self, run_state=replace(self.run_state, **changes))
         poll.memoized_results.update(self.memoized_results)
         return poll
@@ -205,7 +209,7 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
     elapsed = poll.snapshot.server_time - instant
     if poll.run_state.last_clock_jump_at is not None:
         elapsed = min(elapsed, poll.now - poll.run_state.last_clock_jump_at)
-    return max(elapsed, timedelta(0))
+    return elapsed if elapsed > _NO_TIME else _NO_TIME
 
 
 def is_ready(machine: Machine) -> bool:

@@ -22,6 +22,8 @@ def is_workload_waived(
 
     Nothing remembers the name of a Node that is gone. So with `may_name_a_former_node`, `NODE` stands for any text.
     """
+    if not waivers:
+        return False
     if may_name_a_former_node:
         waivers = [waiver.replace("NODE", "*") for waiver in waivers]
     return any(is_waived(waivers, "workload", form) for form in (name, for_any_node(name, node_names)))

@@ -11,9 +11,10 @@ A Cluster has a topology if a ClusterClass manages it. A new Kubernetes version 
 pending for a pool until Cluster API passes it on.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
+from operator import attrgetter
 from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Snapshot, Topology
@@ -58,6 +59,10 @@ class _Membership(NamedTuple):
     orphan_reason: str = ""
 
 
+_MachineInputs = tuple[ParsedMachine, _Membership, bool, bool]
+"""The arguments of `_build_machine`."""
+
+
 @dataclass(frozen=True, slots=True)
 class _WorkerOwners:
     """The Cluster's MachineDeployments and MachineSets, indexed by UID."""
@@ -66,9 +71,32 @@ class _WorkerOwners:
     sets: Mapping[str, ParsedPool]
     sets_by_deployment: Mapping[str, list[ParsedPool]]
     outdated: machine_sets.OutdatedReasons
+    membership_by_set: Mapping[str, _Membership]
 
 
-def assemble_snapshot(objects: ParsedObjects, taken_at: datetime, server_ahead: timedelta = timedelta(0)) -> Snapshot:
+class MachineBuilder:
+    """Builds the Machines of consecutive polls, and reuses each one whose inputs have not changed."""
+
+    def __init__(self) -> None:
+        self._built: dict[str, tuple[_MachineInputs, Machine]] = {}  # at the last poll, by UID
+
+    def build_all(self, all_inputs: Iterable[_MachineInputs]) -> Iterator[Machine]:
+        previous, self._built = self._built, {}
+        for inputs in all_inputs:
+            uid = inputs[0].uid
+            entry = previous.get(uid)
+            if entry is None or entry[0] != inputs:
+                entry = (inputs, _build_machine(*inputs))
+            self._built[uid] = entry
+            yield entry[1]
+
+
+def assemble_snapshot(
+    objects: ParsedObjects,
+    taken_at: datetime,
+    server_ahead: timedelta = timedelta(0),
+    builder: MachineBuilder | None = None,
+) -> Snapshot:
     """Build the Snapshot of one poll. `server_ahead` is how far the API server's clock is ahead of `taken_at`."""
     server_time = taken_at + server_ahead
     owners = _index_worker_owners(objects, server_time)
@@ -82,17 +110,17 @@ def assemble_snapshot(objects: ParsedObjects, taken_at: datetime, server_ahead: 
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
     is_legacy_capi = not any(parsed.health for parsed in objects.machines)
-    machines = []
-    for machine in objects.machines:
-        membership = _find_membership(machine, objects, owners, assessment)
-        machines.append(_build_machine(machine, membership, owners, is_legacy_capi))
+    machines = (builder or MachineBuilder()).build_all(
+        (each, _find_membership(each, objects, owners, assessment), each.owner.uid in owners.sets, is_legacy_capi)
+        for each in objects.machines
+    )
 
     names_and_labels = [(parsed.name, parsed.labels) for parsed in objects.machines]
     return Snapshot(
         taken_at=taken_at,
         cluster=objects.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
-        machines=tuple(sorted(machines, key=lambda machine: machine.name)),
+        machines=tuple(sorted(machines, key=attrgetter("name"))),
         notes=(*_version_notes(objects, is_legacy_capi), *assessment.notes),
         machine_health_checks=match_health_checks(objects.health_checks, objects.cluster.name, names_and_labels),
         server_clock_offset=server_ahead,
@@ -107,9 +135,7 @@ def _version_notes(objects: ParsedObjects, is_legacy_capi: bool) -> Iterator[str
         )
 
 
-def _build_machine(
-    parsed: ParsedMachine, membership: _Membership, owners: _WorkerOwners, is_legacy_capi: bool
-) -> Machine:
+def _build_machine(parsed: ParsedMachine, membership: _Membership, is_in_set: bool, is_legacy_capi: bool) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
     reported_health = parsed.health
     if reported_health is None and is_legacy_capi:
@@ -135,7 +161,7 @@ def _build_machine(
         is_connection_down=health.is_connection_down,
         available_status=health.available_status,
         outdated_reasons=membership.outdated_reasons,
-        machine_set_uid=parsed.owner.uid if parsed.owner.uid in owners.sets else "",
+        machine_set_uid=parsed.owner.uid if is_in_set else "",
     )
 
 
@@ -148,9 +174,7 @@ def _find_membership(
     if objects.control_plane and _is_member_of(machine, objects.control_plane):
         return _Membership(objects.control_plane.name, assessment.outdated[machine.name])
     if not machine.is_control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
-        machine_set = owners.sets[machine.owner.uid]
-        deployment = owners.deployments[machine_set.owner.uid]
-        return _Membership(deployment.name, owners.outdated[machine_set.uid])
+        return owners.membership_by_set[machine.owner.uid]
     if machine.owner.kind:
         return _Membership(orphan_reason=f"is owned by an unknown {machine.owner.kind}")
     return _Membership(orphan_reason="has no owner")
@@ -252,7 +276,8 @@ def _index_worker_owners(objects: ParsedObjects, now: datetime) -> _WorkerOwners
     outdated: dict[str, tuple[str, ...]] = {}
     for uid, deployment in deployments.items():
         outdated |= machine_sets.find_outdated_reasons(deployment, sets_by_deployment[uid], now)
-    return _WorkerOwners(deployments, sets, sets_by_deployment, outdated)
+    memberships = {uid: _Membership(deployments[row.owner.uid].name, outdated[uid]) for uid, row in sets.items()}
+    return _WorkerOwners(deployments, sets, sets_by_deployment, outdated, memberships)
 
 
 def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_topology: Topology | None) -> Pool:

@@ -10,11 +10,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from guards.core.model import ClusterFacts, Snapshot
+from guards.core.permits import Gate
 from guards.core.readings import CheckReading
 from guards.core.rollout.rules.exemptions import with_exemptions
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, MACHINE_SET, Kind
 from guards.kube.capi import rows
-from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.assemble import MachineBuilder, ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_plane_reader import (
     ControlPlaneReader,
@@ -82,6 +83,8 @@ class Observer:
     _control_plane_reader: ControlPlaneReader = field(init=False)
     _worker_uids: frozenset[str] = field(default=frozenset(), init=False)  # at the last poll, without deleting ones
     _infrastructure_reader: InfrastructureReader = field(init=False)
+    _machine_builder: MachineBuilder = field(default_factory=MachineBuilder, init=False)
+    _gate: Gate | None = field(default=None, init=False)  # as last read; None in watch mode
 
     def __post_init__(self) -> None:
         self.rate_limiter = RateLimiter(*LIST_RATE, lambda: self.clock.now().timestamp())
@@ -102,11 +105,11 @@ class Observer:
             self._control_plane_reader.forget_provider()
 
         # Read the gate first, so that the lists show the effect of every permit that it no longer contains.
-        gate = None
         if self.parameters.enforce:
-            gate = read_gate(self.cluster, self.parameters.cluster_namespace, self.parameters.cluster_name)
+            namespace = self.parameters.cluster_namespace
+            self._gate = read_gate(self.cluster, namespace, self.parameters.cluster_name, previous=self._gate)
 
-        snapshot = assemble_snapshot(self._read_objects(), now, self.clock.server_ahead())
+        snapshot = assemble_snapshot(self._read_objects(), now, self.clock.server_ahead(), self._machine_builder)
         snapshot = add_provider_limits(snapshot, self.parameters)
         snapshot = with_exemptions(snapshot, self.parameters)
         if self._unreadable_pools_note:
@@ -119,7 +122,7 @@ class Observer:
             snapshot,
             is_full_read=is_full_read,
             backup_restore_evidence=self.cluster.went_back(),
-            gate=gate,
+            gate=self._gate,
             check_readings=self.get_check_readings(),
         )
 

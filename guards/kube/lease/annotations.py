@@ -34,6 +34,7 @@ from guards.kube.migrations.lease import migrate_outcome, migrate_request_record
 from guards.kube.migrations.newer import NewerFormat, lost_keys, refuse_unknown_keys
 from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
+from guards.shared.speed import remember_last
 from guards.shared.stored import stored_key
 
 PREFIX = "capi-rollout/"
@@ -298,13 +299,13 @@ def _essential_annotations(lease_state: LeaseState) -> dict[str, str | None]:
 def _dump_progress(lease_state: LeaseState) -> str | None:
     if lease_state.run_state is None:
         return None
-    run_state_json = _type_adapter(RunState).dump_json(lease_state.run_state, by_alias=True, exclude_defaults=True)
-    progress = {
-        "run": lease_state.saved_by_run_uid,
-        "step": lease_state.saved_by_step,
-        "memory": json.loads(run_state_json),
-    }
-    return json.dumps(progress)
+    run, step = json.dumps(lease_state.saved_by_run_uid), json.dumps(lease_state.saved_by_step)
+    return f'{{"run": {run}, "step": {step}, "memory": {_dump_run_state(lease_state.run_state)}}}'
+
+
+@remember_last  # most writes only renew the Lease
+def _dump_run_state(run_state: RunState) -> str:
+    return json.dumps(json.loads(_type_adapter(RunState).dump_json(run_state, by_alias=True, exclude_defaults=True)))
 
 
 def _dump_unless_empty(schema: Any, value: object) -> str | None:

@@ -19,6 +19,7 @@ from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check
 from guards.shared.runs import RunKind
+from guards.shared.speed import rare_garbage_collection
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
@@ -84,7 +85,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
     Raises:
         RunError: The config or an argument is invalid, or the kind of control plane cannot be simulated.
     """
-    with translate_errors():
+    with translate_errors(), rare_garbage_collection():
         site = as_exportable_site(site)
         target = resolve_target(site, cluster, parameters, namespace=None)
         if target.parameters.kind is RunKind.REPLACE:

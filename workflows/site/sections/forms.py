@@ -139,6 +139,7 @@ class ConfigSection(BaseModel):
         strict=True,
         alias_generator=to_camel,
         populate_by_name=True,
+        defer_build=True,  # only `Site` needs a validator, and not every command
         use_attribute_docstrings=True,  # editors show them as descriptions
     )
 

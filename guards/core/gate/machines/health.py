@@ -40,6 +40,15 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
     return is_available(machine) and is_past_min_ready(machine) and ready_condition_age(machine, poll) >= _STABLE_AFTER
 
 
+def unstable_uids(poll: Poll) -> frozenset[str]:
+    """Return the UIDs of the snapshot's machines that are not stable."""
+    return poll.memoize(_find_unstable_uids)
+
+
+def _find_unstable_uids(poll: Poll) -> frozenset[str]:
+    return frozenset(machine.uid for machine in poll.snapshot.machines if not is_stable(machine, poll))
+
+
 def is_down(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine has been unavailable for DOWN_AFTER, and not because of an in-place update."""
     if is_state_unknown(machine) or machine.in_place_update_message:

@@ -83,6 +83,8 @@ def count_deleted_first(snapshot: Snapshot, pool: Pool, machines: Collection[Mac
 
     A worker counts if its deletion priority is higher than that of every machine in `machines` that is not in `uids`.
     """
+    if not uids:
+        return 0
     priorities = [_deletion_priority(snapshot, pool, machine) for machine in machines if machine.uid in uids]
     other_priorities = [_deletion_priority(snapshot, pool, machine) for machine in machines if machine.uid not in uids]
     highest_other = max(other_priorities, default=-math.inf)
@@ -134,11 +136,10 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     if machine.has_failed_health_condition or not machine.node_name:
         return _UNHEALTHY_PRIORITY
 
+    if pool.deletion_order not in ("Oldest", "Newest"):
+        return _HEALTHY_PRIORITY
+
     # The age priority rises from 0 towards _UNHEALTHY_PRIORITY, and ties with it after about a year.
     age_seconds = max((snapshot.server_time - machine.created_at).total_seconds(), 0)
     age_priority = _UNHEALTHY_PRIORITY * (1 - math.exp(-age_seconds / _TEN_DAYS_IN_SECONDS))
-    if pool.deletion_order == "Oldest":
-        return age_priority
-    if pool.deletion_order == "Newest":
-        return _UNHEALTHY_PRIORITY - age_priority
-    return _HEALTHY_PRIORITY
+    return age_priority if pool.deletion_order == "Oldest" else _UNHEALTHY_PRIORITY - age_priority

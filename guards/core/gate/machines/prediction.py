@@ -32,8 +32,8 @@ def predict_removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     lowers the number of available machines.
     """
     if pool.scope is Scope.CONTROL_PLANE:
-        return _predict_for_control_plane(poll, pool)
-    return _predict_for_workers(poll, pool)
+        return poll.memoize_for(pool, _predict_for_control_plane)
+    return poll.memoize_for(pool, _predict_for_workers)
 
 
 def _predict_for_control_plane(poll: Poll, pool: Pool) -> tuple[Removal, ...]:

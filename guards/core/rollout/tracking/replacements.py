@@ -101,14 +101,19 @@ def updated_paces(stored: Mapping[str, ReplacementDurations], poll: Poll) -> dic
     A pool is updated only if its rollout has finished, because the timings of an aborted rollout are not
     representative.
     """
-    began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     paces = dict(stored)
-    finished_scopes = [scope for scope in poll.scopes if not describe_unfinished(poll.snapshot, (scope,), poll.pools)]
-
-    for pool in poll.pools:
-        new_machines = [machine for machine in poll.snapshot.machines_in_pool(pool) if machine.created_at >= began_at]
-        measured_pace = measure_pace(new_machines)
-        if measured_pace.replacement_duration is not None and pool.scope in finished_scopes:
-            paces.pop(pool.reference, None)  # move the most recent pool to the end
-            paces[pool.reference] = measured_pace
+    for reference, measured_pace in poll.memoize(_measure_finished_pools):
+        paces.pop(reference, None)  # move the most recent pool to the end
+        paces[reference] = measured_pace
     return dict(list(paces.items())[-MAX_STORED_POOLS:])
+
+
+def _measure_finished_pools(poll: Poll) -> tuple[tuple[str, ReplacementDurations], ...]:
+    began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    finished_scopes = [scope for scope in poll.scopes if not describe_unfinished(poll.snapshot, (scope,), poll.pools)]
+    paces = []
+    for pool in poll.pools:
+        if pool.scope in finished_scopes:
+            machines = poll.snapshot.machines_in_pool(pool)
+            paces.append((pool.reference, measure_pace(each for each in machines if each.created_at >= began_at)))
+    return tuple((reference, pace) for reference, pace in paces if pace.replacement_duration is not None)
