@@ -6,7 +6,7 @@ may use local or external etcd, but an existing one cannot switch.
 
 from collections.abc import Iterator
 
-from guards.shared.versions import scan_version
+from guards.shared.versions import Version, scan_version
 from workflows.gitops.edits import kubeadm
 from workflows.gitops.edits.effect import read_certificate_expiry_days
 from workflows.gitops.edits.kubeadm import (
@@ -36,7 +36,7 @@ _DEFAULT_CA_DAYS = 3650
 _CONFIG_PATH = ("spec", "kubeadmConfigSpec")
 _IMMUTABLE_CLUSTER_FIELDS = ("controlPlaneEndpoint", "certificatesDir", "caCertificateValidityPeriodDays")
 """The fields of clusterConfiguration that the webhook's list of editable paths leaves out."""
-_NEWEST_COREDNS = [1, 14, 7]  # the newest CoreDNS to which the provider can migrate a Corefile
+_NEWEST_COREDNS = Version(1, 14, 7)  # the newest CoreDNS to which the provider can migrate a Corefile
 
 
 def check_kubeadm_config(manifest: Object, config: KubeadmConfigSpec, root: FieldPath) -> Iterator[AdmissionViolation]:

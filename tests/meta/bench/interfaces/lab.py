@@ -32,7 +32,11 @@ CLUSTER = "homelab"
 SIMULATED = ("Cluster", "MetalMachineTemplate", "TalosConfigTemplate", "TalosControlPlane", "MachineDeployment")
 SIMULATED += ("MachineSet", "Machine", "MetalMachine", "TalosConfig")
 """Owners come first, because the API server assigns new UIDs."""
-CONTROLLERS = {CORE: "v1.14.2", "cluster-api-control-plane-talos-controller": "v0.5.13", "workflow-controller": "v3.7.18"}
+CONTROLLERS = {
+    CORE: "v1.14.2",
+    "cluster-api-control-plane-talos-controller": "v0.5.13",
+    "workflow-controller": "v3.7.18",
+}
 
 
 @dataclass(frozen=True)

@@ -270,3 +270,11 @@ def test_advice_on_pools_that_share_a_patch_names_no_cluster_class(tmp_path):
     text = found["parallel-deployments"]
     assert "ClusterClass" not in text
     assert "remove enforce: false" in text
+
+
+@pytest.mark.parametrize(("tag", "level"), [("v1.11.3", None), ("v1.99.0", Level.WARNING), ("v1.10.0", Level.ERROR)])
+def test_coredns_may_only_go_forward_to_a_version_that_the_provider_knows(tag, level, tmp_path):
+    path = (*CONFIG, "clusterConfiguration", "dns", "imageTag")
+    before = edit(lab(), "KubeadmControlPlane", path, "v1.11.1")
+    found = plan(tmp_path, before, edit(before, "KubeadmControlPlane", path, tag))
+    assert [each.level for each in found.notices if "imageTag" in each.what] == ([level] if level else [])
