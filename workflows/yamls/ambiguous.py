@@ -84,12 +84,28 @@ def _find_merge_overrides(text: str) -> Iterator[tuple[str, int]]:
 
 
 def _walk_mappings(text: str) -> Iterator[yaml.MappingNode]:
-    """Yield each mapping of a file once, however many aliases refer to it."""
+    """Yield each mapping of a file."""
     try:
-        pending = deque(yaml.compose_all(text, Loader=_LOADER))
+        roots = list(yaml.compose_all(text, Loader=_LOADER))
     except yaml.YAMLError:
         return  # a template, or a file that is reported as invalid
+    yield from _reachable_mappings(roots, only_merges=False)
 
+
+def _merged_entries(merged: yaml.Node) -> dict[str, yaml.Node]:
+    """Return the entries that a merge key adds, including those of nested merges. The nearest mapping wins."""
+    entries: dict[str, yaml.Node] = {}
+    for mapping in _reachable_mappings([merged], only_merges=True):
+        entries = {str(key.value): value for key, value in mapping.value if key.tag != _MERGE_TAG} | entries
+    return entries
+
+
+def _reachable_mappings(roots: list[yaml.Node], *, only_merges: bool) -> Iterator[yaml.MappingNode]:
+    """Yield the mappings breadth first, each once, however many aliases refer to it.
+
+    With `only_merges`, follow no other key than `<<`.
+    """
+    pending = deque(roots)
     visited = set()
     while pending:
         node = pending.popleft()
@@ -100,26 +116,7 @@ def _walk_mappings(text: str) -> Iterator[yaml.MappingNode]:
             pending.extend(node.value)
         elif isinstance(node, yaml.MappingNode):
             yield node
-            pending.extend(value for _, value in node.value)
-
-
-def _merged_entries(merged: yaml.Node) -> dict[str, yaml.Node]:
-    """Return the entries that a merge key adds, including those of nested merges. The nearest mapping wins."""
-    entries: dict[str, yaml.Node] = {}
-    pending = deque([merged])
-    visited = set()
-    while pending:
-        node = pending.popleft()
-        if node in visited:
-            continue
-        visited.add(node)
-        if isinstance(node, yaml.SequenceNode):
-            pending.extend(node.value)
-        elif isinstance(node, yaml.MappingNode):
-            pending.extend(value for key, value in node.value if key.tag == _MERGE_TAG)
-            direct = {str(key.value): value for key, value in node.value if key.tag != _MERGE_TAG}
-            entries = direct | entries
-    return entries
+            pending.extend(value for key, value in node.value if key.tag == _MERGE_TAG or not only_merges)
 
 
 def _source_text(text: str, node: yaml.Node) -> str:
