@@ -19,7 +19,7 @@ from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.parameters import Remediate, Scope
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import Remedy, inspection_remedy
+from guards.shared.messages.remedies import Remedy
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ def _has_left_etcd(machine: Machine, snapshot: Snapshot, answers: TalosAnswers) 
 
 def _no_action_left(machine: Machine, poll: Poll, why: str, *other_remedies: Remedy) -> Finding:
     """Return the finding that remediation has nothing more to try, so that an operator must check the machine."""
-    check = inspection_remedy(f"check {machine.name}", commands.describe_machines(poll, machine))
+    check = commands.inspect_machine_remedy(poll, machine)
     return Finding("R-ladder", why, remedies=(check, *other_remedies))
 
 

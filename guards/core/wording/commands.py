@@ -204,6 +204,20 @@ def explain_remedy(poll: Poll) -> Remedy:
     return Remedy("see the current state and remedies", cli(poll, "explain"), Risk.NOTHING, purpose=Purpose.EXPLAIN)
 
 
+def connect_cluster_remedy(poll: Poll) -> Remedy:
+    """Return the remedy for a workload cluster that the run cannot read."""
+    return safe_remedy("if access is missing, connect the cluster", cli(poll, "connect"))
+
+
+def find_cause_remedy(command: str) -> Remedy:
+    """Return the remedy for a failure that has no specific one. `command` shows more, such as the run's logs."""
+    return inspection_remedy("find the cause and fix it", command)
+
+
+def inspect_machine_remedy(poll: Poll, machine: Machine) -> Remedy:
+    return inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
+
+
 def inspect_machines_remedy(poll: Poll) -> Remedy:
     return inspection_remedy("check the machines", kubectl(poll, f"get {MACHINES}"))
 

@@ -17,7 +17,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.verdict import Decision, Finding, Result
-from guards.core.wording.commands import CHECK_INSTALLATION, submit_without_a_poll
+from guards.core.wording.commands import CHECK_INSTALLATION, find_cause_remedy, submit_without_a_poll
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.hooks import is_failed_hook, read_hook_runs
@@ -312,7 +312,7 @@ def add_after_rollout_failure(workflow: Object, result: Result) -> Result:
 def _logs_remedy(workflow: Object) -> Remedy:
     namespace = get_str(workflow, "metadata", "namespace")
     name = get_str(workflow, "metadata", "name")
-    return inspection_remedy("find the cause and fix it", f"argo logs -n {namespace} {name}")
+    return find_cause_remedy(f"argo logs -n {namespace} {name}")
 
 
 def parse_failure_message(message: str, node: Object | None = None) -> Result | None:

@@ -18,10 +18,10 @@ from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.verdict import Decision, Finding
-from guards.core.wording.commands import DOCTOR_COMMAND
+from guards.core.wording.commands import DOCTOR_COMMAND, find_cause_remedy
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.exits import Exit
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, safe_remedy, suggest_rerun
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable
 from workflows.live.gate import are_all_pools_gated
@@ -143,7 +143,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
         return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
     if failure.has_hook_failed or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
-        return stored_remedies or (inspection_remedy("find the cause and fix it", command),)
+        return stored_remedies or (find_cause_remedy(command),)
 
     current_remedies = list(suggest_remedies(situation.poll))
     if can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified

@@ -13,7 +13,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
 from guards.core.verdict import Finding
-from guards.core.wording.commands import describe_machines, kubectl
+from guards.core.wording.commands import inspect_machine_remedy, kubectl
 from guards.core.wording.diagnoses.deletions import deletion_findings
 from guards.core.wording.phrases import names_with_verb
 from guards.core.wording.remedies.held_workers import held_worker_findings
@@ -127,7 +127,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
         stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
-    inspection = inspection_remedy(f"check {machine.name}", describe_machines(poll, machine))
+    inspection = inspect_machine_remedy(poll, machine)
     commands = inspection.commands
     if stall_remedies:  # only `explain` says under which conditions they apply
         commands = (inspection.command, cli_command("explain", situation))

@@ -8,7 +8,7 @@ from guards.core.rounds import HookRun, Round
 from guards.core.wording import commands
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import skip_hooks_remedy
-from guards.shared.messages.remedies import Remedy, inspection_remedy, safe_remedy, suggest_rerun
+from guards.shared.messages.remedies import Remedy, safe_remedy, suggest_rerun
 
 
 def after_hook_remedies(poll: Poll, round_: Round, hook_run: HookRun) -> tuple[Remedy, ...]:
@@ -24,7 +24,7 @@ def fix_and_rerun_remedies(poll: Poll) -> tuple[Remedy, ...]:
 
 def _read_logs_remedy(poll: Poll) -> Remedy:
     logs = f"argo logs -n {poll.parameters.workflow_namespace} {poll.parameters.workflow_name}"
-    return inspection_remedy("find the cause and fix it", logs)
+    return commands.find_cause_remedy(logs)
 
 
 def _hook_order_remedies(poll: Poll, hook_run: HookRun) -> Iterator[Remedy]:
