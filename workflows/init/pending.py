@@ -4,7 +4,7 @@ Without a spare host, a rollout with the default strategy waits for one forever.
 that reason is told to set `maxSurge: 0`, and that edit alone makes Cluster API wipe a machine.
 """
 
-from guards.core.rollout.tracking.pending import find_pending_rollout
+from guards.core.gate.machines.pending import find_pending_rollout
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError

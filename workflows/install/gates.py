@@ -8,9 +8,9 @@ gate holds a change, such as a new Kubernetes version, Cluster API keeps retryin
 control plane and every worker pool could each lose a machine at the same time.
 """
 
+from guards.core.gate.machines.pending import find_pending_rollout
 from guards.core.model import Snapshot
 from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.core.rollout.tracking.pending import find_pending_rollout
 from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind

@@ -4,7 +4,8 @@ Stopped pools that are up to date hold nothing back: only a control plane with m
 waiting.
 """
 
-from guards.core.gate.machines.outdated import is_outdated, outdated_machines_in, pending_topology_change
+from guards.core.gate.machines.outdated import is_outdated, outdated_machines_in
+from guards.core.gate.machines.pending import find_pending_rollout
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool, Snapshot
@@ -61,11 +62,9 @@ def describe_stop(poll: Poll, record: RequestRecord) -> str:
 
 def is_at_rest(poll: Poll, pool: Pool) -> bool:
     """Return whether nothing is outdated, pending or paused in the pool. A pause can hide an outdated machine."""
-    snapshot = poll.snapshot
-    if is_outdated(snapshot, pool) or pending_topology_change(snapshot, pool) or _has_work(poll, pool):
+    if find_pending_rollout(poll.snapshot, pool) or _has_work(poll, pool):
         return False
-    has_paused_machine = any(machine.paused for machine in snapshot.machines_in_pool(pool))
-    return not (snapshot.cluster.paused or pool.paused_object_names or has_paused_machine)
+    return not any(each.paused or each.in_place_update_message for each in poll.snapshot.machines_in_pool(pool))
 
 
 def _other_pools_with_work(poll: Poll, record: RequestRecord) -> list[Pool]:

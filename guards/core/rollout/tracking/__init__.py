@@ -1,7 +1,6 @@
 """Follow machines and pools from one poll to the next. `advance.STATE_UPDATERS` gives the order of the updates.
 
-- What is left to do: `completion`. Whether a rollout is pending: `pending`
-- What counts as progress or a stall: `progress`
+- What is left to do: `completion`. What counts as progress or a stall: `progress`
 - Exceptions to the budget: `handover` (G3) and `connectivity` (G4)
 - When a long wait pages an operator: `attention`
 - When a machine's before hooks must run again: `preparations`

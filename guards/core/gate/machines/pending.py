@@ -1,6 +1,6 @@
-"""The test for a pending rollout, for commands that are about to do what could start one.
+"""The test for a pending rollout, for whatever could let one start: `init`, `install`, and the end of a stop.
 
-A pool passes only if it is known to have no machine to replace. It need not be healthy: `completion` judges that.
+A pool passes only if it is known to have no machine to replace. It need not be healthy.
 """
 
 from typing import NamedTuple
