@@ -43,9 +43,10 @@ class _Safeguards:
     """The settings of a cluster that a scale-down without a permit would bypass."""
 
     def __init__(self, site: Site, cluster: Cluster) -> None:
-        self._parameters = site.own_parameters(cluster)
+        parameters = site.own_parameters(cluster)
+        self._hooks = parse_hooks(parameters.get("hooks", ""))
         self._pools_with_checks = {check.pool for check in collect_cluster_checks(site, cluster)}
-        self._soak_settings = parse_canary(self._parameters.get("canary", ""))
+        self._soak_settings = parse_canary(parameters.get("canary", ""))
         self._protects_local_volumes = site.preconditions.local_volumes
 
     def cover(self, key: str) -> bool:
@@ -53,7 +54,7 @@ class _Safeguards:
         settings = self._soak_settings.get(key) or self._soak_settings.get(_EVERY_POOL)
         has_soak = bool(settings and settings.soak)
         has_check = _EVERY_POOL in self._pools_with_checks or key in self._pools_with_checks
-        return has_soak or has_check or _has_machine_hooks(self._parameters, key) or self._protects_local_volumes
+        return has_soak or has_check or _has_machine_hooks(self._hooks, key) or self._protects_local_volumes
 
 
 def unavailability_budget(site: Site, cluster: Cluster) -> int:
