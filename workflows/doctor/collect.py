@@ -12,6 +12,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import chain
+from operator import call
 from typing import ParamSpec, TypeVar
 
 from guards.checks.credentials import SecretReader, make_secret_reader
@@ -36,6 +38,7 @@ from workflows.doctor.dependencies import claims_of, config_maps_of, select_depe
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORAGE_CLASS, ObjectKey
 from workflows.doctor.node_tests import survey_node_tests
+from workflows.live.batching import batching
 from workflows.live.checks import CheckEvaluation, evaluate_checks_once
 from workflows.live.gate import Liveness, PolicyTestResult, check_policy
 from workflows.manifests import rbac
@@ -137,7 +140,8 @@ def _with_dependencies(client: Client, facts: DoctorFacts) -> DoctorFacts:
 
 
 def _get_all(client: Client, keys: Iterable[ObjectKey]) -> dict[ObjectKey, Object | KubeError]:
-    return {key: _result_or_error(client.get, *key) for key in dict.fromkeys(keys)}
+    reader = batching(client)
+    return {key: _result_or_error(reader.get, *key) for key in dict.fromkeys(keys)}
 
 
 def _list_objects(client: Client, request: expected.ListRequest) -> list[Object]:
@@ -158,27 +162,26 @@ def _probe_clusters(
     client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
 ) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
     """Probe an admission policy for each cluster, and return the results by namespace and name."""
-    results = {}
-    for cluster in clusters:
-        key = (cluster.namespace, cluster.name)
-        results[key] = _result_or_error(probe_policy, client, *key)
-    return results
+    keys = [(cluster.namespace, cluster.name) for cluster in clusters]
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
+        results = threads.map(lambda key: _result_or_error(probe_policy, client, *key), keys)
+        return dict(zip(keys, results, strict=True))
 
 
 def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
     reviewer = client.reviewer_for(f"{rbac.service_account_namespace(site, account)}:{account}")
-    missing: list[str] = []
+    reviews = []
     for role in rbac.list_bound_roles(site):
         if account not in role.service_account_names:
             continue
         for rule in role.rules:
             # An access review needs only the group and the resource, not a kind's name or versions.
             kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
-            names = rule.resource_names or (_ANY_NAME,)
-            for name in names:
-                missing += missing_permissions(reviewer, kinds, role.namespace, rule.verbs, name)
-    return missing
+            for name in rule.resource_names or (_ANY_NAME,):
+                reviews.append(partial(missing_permissions, reviewer, kinds, role.namespace, rule.verbs, name))
+    with ThreadPoolExecutor(min(MAX_PARALLEL_CHECKS, len(site.clusters))) as threads:
+        return list(chain.from_iterable(threads.map(call, reviews)))
 
 
 def _prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:

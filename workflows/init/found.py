@@ -36,6 +36,7 @@ from workflows.holding.gaps import find_gap
 from workflows.init import management, talosctl
 from workflows.init.hosts import note_hosts_without_bmc
 from workflows.init.pending import describe_pending_rollout
+from workflows.live.batching import batching
 from workflows.manifests.talosctl_image import TESTED_RELEASE
 from workflows.site import Site
 from workflows.site.sections.clusters import Exempt
@@ -93,8 +94,9 @@ def discover_clusters(client: Client, controllers: list[Object], site: Site | No
     If a config file exists already, pass it as `site`. The notes then omit advice that it makes needless, such as a
     strategy edit for an exempt pool.
     """
-    reader = _ClusterReader(client, controllers, site)
-    for live_cluster in reader.list_all(CLUSTER):
+    live_clusters = client.list(CLUSTER, ALL_NAMESPACES, "", dict)
+    reader = _ClusterReader(batching(client, [*map(_namespace_and_name, live_clusters)]), controllers, site)
+    for live_cluster in live_clusters:
         namespace, name = _namespace_and_name(live_cluster)
         try:
             yield reader.read(live_cluster)

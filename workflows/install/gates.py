@@ -23,6 +23,7 @@ from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING
 from workflows.install import objects
 from workflows.install.objects import ObjectReference
+from workflows.live.batching import batching
 from workflows.live.reader import create_reader
 from workflows.manifests.metadata import PART_OF_LABELS, RUNNER_ACCOUNT
 from workflows.site import Cluster, Site
@@ -66,10 +67,11 @@ def find_gated_clusters(client: Client, site: Site) -> set[ClusterKey]:
     Raise `CommandError` if the config file does not list one of them.
     """
     gated_clusters = set()
+    reader = batching(client)
     for binding in list_admission_objects(client, site, BINDING):
         # A Cluster's name may contain dots. A binding with only two parts concerns a whole namespace.
         match binding.name.split(".", maxsplit=2):
-            case [_purpose, namespace, name] if cluster_exists(client, namespace, name):
+            case [_purpose, namespace, name] if cluster_exists(reader, namespace, name):
                 gated_clusters.add((namespace, name))
 
     listed_clusters = {(cluster.namespace, cluster.name) for cluster in site.clusters}

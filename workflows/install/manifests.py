@@ -24,6 +24,7 @@ from workflows.exporter.replacement_notes import new_pool_notes
 from workflows.init import management
 from workflows.install import gates, objects
 from workflows.install.steps import InstallStep
+from workflows.live.batching import batching
 from workflows.site import Site
 from workflows.terminal.console import print_message
 from workflows.terminal.options import load_site
@@ -76,7 +77,8 @@ def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str |
         raise CommandError(Exit.USAGE, f"kubectl is not on PATH. Nothing was changed. Next: {advice}")
 
     references = objects.list_exported(facts.site)
-    missing = [reference for reference in references if not _exists(client, reference)]
+    reader = batching(client)
+    missing = [reference for reference in references if not _exists(reader, reference)]
     _require_permissions(client, missing)
 
     details = [f"create {line}" for line in objects.summarize_by_kind(missing)]

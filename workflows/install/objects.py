@@ -3,8 +3,6 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-import yaml
-
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import Kind, pluralize_kind
 from guards.kube.api.client import Client
@@ -13,6 +11,7 @@ from guards.kube.ports import Object
 from workflows.exporter.overlay import OVERLAY_ROOT, render_overlay
 from workflows.manifests.kustomize import SECRET_GENERATOR_FILE
 from workflows.site import Site
+from workflows.yamls import plain as yamls
 
 INSTALLED_FOLDERS = (OVERLAY_ROOT / "argo-workflows", OVERLAY_ROOT / "capi-rollout")
 """The exported folders that hold the orchestrator's own objects."""
@@ -41,7 +40,7 @@ def list_exported(site: Site) -> list[ObjectReference]:
     for path, text in render_overlay(site.without_imports()).items():
         if path.parent not in INSTALLED_FOLDERS or path.name == SECRET_GENERATOR_FILE:
             continue
-        for manifest in yaml.safe_load_all(text):
+        for manifest in yamls.load_all(text):
             if metadata := manifest.get("metadata"):  # kustomize's own files have none
                 references.append(_build_reference(manifest["apiVersion"], manifest["kind"], metadata))
     return references

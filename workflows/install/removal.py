@@ -20,6 +20,7 @@ from workflows.init import management
 from workflows.install import access, gates, objects, sync_period
 from workflows.install.objects import ObjectReference
 from workflows.install.steps import InstallStep
+from workflows.live.batching import batching
 from workflows.live.run import run_label_selector
 from workflows.manifests.admission import crd
 from workflows.site import Cluster, Site
@@ -91,6 +92,7 @@ def _plan_disconnection(
 def _require_idle(client: Client, site: Site) -> None:
     """Raise `CommandError` unless the gate holds nothing, and no run is active."""
     gated_clusters = gates.find_gated_clusters(client, site)
+    reader = batching(client, gated_clusters)
     for cluster in site.clusters:
         target = gates.cluster_target(site, cluster)
         name = f"{cluster.namespace}/{cluster.name}"
@@ -100,7 +102,7 @@ def _require_idle(client: Client, site: Site) -> None:
             stop = cli_hint("stop", cluster.name, cluster.namespace)
             raise CommandError(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
         if (cluster.namespace, cluster.name) in gated_clusters:
-            gates.require_no_pending_changes(client, site, cluster)
+            gates.require_no_pending_changes(reader, site, cluster)
 
 
 def _list_backstop_objects(client: Client, site: Site) -> list[ObjectReference]:

@@ -6,5 +6,5 @@ the text of `status`. A notice (class `Insight`) is one error, warning or note, 
 
 - Whether a failure is still shown: `last_failure`. The advised `submit` command, and whether it would work: `next_run`.
 - What a removal waits for: `known_waits`. Whether a machine is slow, and the time left: `progress`.
-- Whether the gate is in effect: `mode`, `gate` and `gaps`.
+- Whether the gate is in effect: `mode`, `gate` and `gaps`. Many clusters with few requests: `batching`.
 """

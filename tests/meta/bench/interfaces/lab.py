@@ -54,7 +54,7 @@ class Lab:
 
 @contextmanager
 def lab(folder: Path, clusters: int, machines: int) -> Iterator[Lab]:
-    """Yield a site on which nothing is installed. `CLUSTER` has that many `machines`, and a finished run per cluster."""
+    """Yield a site on which nothing is installed. `CLUSTER` has `machines`, and `clusters` finished runs."""
     with ExitStack() as stack:
         for name in ("management", "workload", "outputs"):
             (folder / name).mkdir()

@@ -1,0 +1,147 @@
+"""Read many clusters with shared requests: each kind is listed once, and then filtered by cluster locally.
+
+A response is never refreshed. Use a batching client for one pass over the clusters, and read each cluster only once.
+"""
+
+import builtins
+import re
+from collections import Counter
+from collections.abc import Callable, Collection
+from functools import cache
+from typing import Any, TypeVar, cast
+
+from guards.kube.access import ANY_LABELS, SECRET, WORKFLOW, Kind
+from guards.kube.api.objects import api_version, qualified_name
+from guards.kube.errors import KubeError, NotFound
+from guards.kube.ports import ManagementCluster, Object
+from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX
+
+T = TypeVar("T")
+ClientT = TypeVar("ClientT", bound=ManagementCluster)
+
+MAX_SINGLE_GETS = 5
+"""How many objects of a kind in one namespace are requested by name. Further ones are taken from one list."""
+_CLUSTER_LABELS = (CLUSTER_LABEL, f"{KEY_PREFIX}cluster")  # those that name an object's cluster
+_ALL_NAMESPACES = ""
+_EQUALITY = re.compile(r"[\w./-]+=[\w.-]*")
+
+
+def batching(client: ClientT, clusters: Collection[tuple[str, str]] = ()) -> ClientT:
+    """Return a client that answers as `client` does, with fewer requests. It is not thread-safe.
+
+    `clusters` holds the (namespace, name) pairs of the clusters that share lists.
+    """
+    return cast(ClientT, _BatchingClient(client, clusters))
+
+
+class _BatchingClient:
+    def __init__(self, client: ManagementCluster, clusters: Collection[tuple[str, str]]) -> None:
+        self._client = client
+        self._cluster_names = sorted({name for _, name in clusters})
+        self._has_several_clusters = len(clusters) > 1
+        self._has_several_namespaces = len({namespace for namespace, _ in clusters}) > 1
+
+        self.allowed = cache(client.allowed)
+        self.discovered = cache(client.discovered)
+        self._list_all_namespaces = cache(lambda kind, labels: client.list(kind, _ALL_NAMESPACES, labels, dict))
+        self._objects: dict[tuple[Kind, str, str], Object] = {}  # by kind, namespace and name
+        self._get_counts: Counter[tuple[Kind, str]] = Counter()  # by kind and namespace
+        self._written: set[tuple[Kind, str, str]] = set()
+        # By kind, namespace and label selector. None if the request failed.
+        self._lists: dict[tuple[Kind, str, str], builtins.list[Object] | None] = {}
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._client, name)
+
+    def get(self, kind: Kind, namespace: str, name: str) -> Object:
+        key = (kind, namespace, name)
+        if key not in self._objects:
+            self._objects[key] = self._get_uncached(kind, namespace, name)
+        return self._objects[key]
+
+    def _get_uncached(self, kind: Kind, namespace: str, name: str) -> Object:
+        self._get_counts[kind, namespace] += 1
+        # A list of Secrets would bring credentials that nobody has asked for.
+        may_list = kind != SECRET and (kind, namespace, name) not in self._written
+        objects = None
+        if may_list and self._get_counts[kind, namespace] > MAX_SINGLE_GETS:
+            objects = self._list_once(kind, namespace, ANY_LABELS)
+        if objects is None:
+            return self._client.get(kind, namespace, name)
+
+        for manifest in objects:
+            if manifest["metadata"]["name"] == name:
+                # The API server omits these fields in lists of its built-in kinds.
+                return {
+                    "apiVersion": api_version(kind, self._client.served_version(kind)),
+                    "kind": kind.name,
+                } | manifest
+        raise NotFound(f'get {kind.resource} {qualified_name(namespace, name)}: {kind.resource} "{name}" not found')
+
+    def update_status(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
+        """Send a status update to the API server, and drop the cached copy of the object.
+
+        A retry after a conflict then reads the object again. The CLI sends this update as a dry run, to test whether
+        the admission policy is active.
+        """
+        key = (kind, namespace, body["metadata"]["name"])
+        self._objects.pop(key, None)
+        self._written.add(key)
+        return self._client.update_status(kind, namespace, body, dry_run=dry_run)
+
+    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
+        """List objects, from a response that all clusters share if the selector allows that."""
+        if namespace == _ALL_NAMESPACES:  # the same answer for every cluster
+            return [read(manifest) for manifest in self._list_all_namespaces(kind, labels)]
+
+        if not all(map(_EQUALITY.fullmatch, filter(None, labels.split(",")))):  # only those are evaluated locally
+            return self._client.list(kind, namespace, labels, read)
+
+        selector = _parse_selector(labels)
+        cluster_label = next((key for key in _CLUSTER_LABELS if key in selector), "")
+        is_shareable = not selector or selector.get(cluster_label) in self._cluster_names
+        objects = None
+        if self._has_several_clusters and is_shareable:
+            objects = self._list_for_all(kind, namespace, cluster_label)
+
+        if objects is None:
+            return self._client.list(kind, namespace, labels, read)
+        return [read(manifest) for manifest in objects if _is_selected(manifest, namespace, selector)]
+
+    def _list_for_all(self, kind: Kind, namespace: str, cluster_label: str) -> builtins.list[Object] | None:
+        """Return the objects of this kind for all clusters, as `_list_once` does."""
+        if self._has_several_namespaces and kind != WORKFLOW:  # the runs of all clusters are in one namespace
+            namespace = _ALL_NAMESPACES
+        labels = f"{cluster_label} in ({','.join(self._cluster_names)})" if cluster_label else ""
+        return self._list_once(kind, namespace, labels)
+
+    def _list_once(self, kind: Kind, namespace: str, labels: str) -> builtins.list[Object] | None:
+        """Return the objects of one cached list request.
+
+        Return None if that request fails, for example without cluster-wide permission. The caller then sends a separate
+        request for each cluster.
+        """
+        request = (kind, namespace, labels)
+        if request not in self._lists:
+            try:
+                self._lists[request] = self._client.list(kind, namespace, labels, dict)
+            except KubeError:
+                self._lists[request] = None
+        return self._lists[request]
+
+
+def _parse_selector(labels: str) -> dict[str, str]:
+    """Parse a label selector of the form `a=b,c=d`."""
+    selector = {}
+    for term in filter(None, labels.split(",")):
+        key, _, value = term.partition("=")
+        selector[key] = value
+    return selector
+
+
+def _is_selected(manifest: Object, namespace: str, selector: dict[str, str]) -> bool:
+    metadata = manifest["metadata"]
+    if metadata.get("namespace") != namespace:
+        return False
+    labels = metadata.get("labels") or {}
+    return all(labels.get(key) == value for key, value in selector.items())
