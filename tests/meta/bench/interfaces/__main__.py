@@ -6,12 +6,13 @@ checkout, so the figures of two checkouts can be compared. `commands` and `funct
 
 import json
 import os
-import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from signal import SIGKILL
+from subprocess import PIPE, Popen
+from tempfile import TemporaryDirectory, TemporaryFile
 from typing import NamedTuple
 
 from ci.cluster.settings import BIN
@@ -53,7 +54,7 @@ class Stopwatch(NamedTuple):
     folder: Path
     site: Lab
 
-    def python(self, *arguments: str, folder: str = "", exit_code: int = 0) -> tuple[Timing, str]:
+    def python(self, *arguments: str, folder: str = "", exit_code: int | None = 0) -> tuple[Timing, str]:
         """Run the checkout's code once, and return its timing and its output."""
         environment = os.environ | {
             "PYTHONPATH": str(self.checkout),
@@ -67,14 +68,24 @@ class Stopwatch(NamedTuple):
         }
         command = [sys.executable, "-P", *arguments]
         requests, used, began = self.site.requests(), children_cpu_seconds(), time.perf_counter()
-        done = subprocess.run(
-            command, cwd=self.folder / folder, env=environment, capture_output=True, text=True, check=False
-        )
-        seconds, cpu_seconds = time.perf_counter() - began, children_cpu_seconds() - used
-        assert done.returncode == exit_code, f"{arguments}: {done.returncode}\n{(done.stdout + done.stderr)[-3000:]}"
-        return Timing(seconds, cpu_seconds, self.site.requests() - requests), done.stdout
+        with (
+            TemporaryFile("w+") as errors,
+            Popen(command, cwd=self.folder / folder, env=environment, stdout=PIPE, stderr=errors, text=True) as process,
+        ):
+            assert process.stdout is not None
+            if exit_code is None:
+                output = process.stdout.readline()
+                process.kill()
+            else:
+                output = process.stdout.read()
+            ended_with = process.wait()
+            seconds, cpu_seconds = time.perf_counter() - began, children_cpu_seconds() - used
+            errors.seek(0)
+            expected = -SIGKILL if exit_code is None else exit_code
+            assert ended_with == expected, f"{arguments}: exit {ended_with}\n{(output + errors.read())[-3000:]}"
+        return Timing(seconds, cpu_seconds, self.site.requests() - requests), output
 
-    def fastest(self, *arguments: str, folder: str = "", exit_code: int = 0, repeats: int) -> Timing:
+    def fastest(self, *arguments: str, folder: str = "", exit_code: int | None = 0, repeats: int) -> Timing:
         samples: list[Timing] = []
         while len(samples) < repeats and sum(sample.seconds for sample in samples) < functions.ENOUGH_SECONDS:
             samples.append(self.python(*arguments, folder=folder, exit_code=exit_code)[0])
@@ -84,8 +95,9 @@ class Stopwatch(NamedTuple):
         for row in rows:
             words, comma, remark = row.name.partition(",")
             repeats = functions.REPEATS if row.is_repeatable else 1
-            options = {"folder": row.folder, "exit_code": row.exit_code, "repeats": repeats}
-            yield f"`{words}`{comma}{remark}", self.fastest("-m", "workflows", *row.words, **options)
+            arguments = ("-m", "workflows", *row.words)
+            timing = self.fastest(*arguments, folder=row.folder, exit_code=row.exit_code, repeats=repeats)
+            yield f"`{words}`{comma}{remark}", timing
 
     def functions(self, machines: int) -> Iterator[tuple[str, Timing]]:
         _, output = self.python(functions.__file__, str(machines), RUN)

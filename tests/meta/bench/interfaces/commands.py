@@ -3,7 +3,6 @@
 from typing import NamedTuple
 
 from tests.meta.bench.interfaces.lab import CLUSTER
-from tests.support.status.world import RUN
 
 ONE = f"--cluster {CLUSTER}"
 
@@ -15,7 +14,8 @@ class Command(NamedTuple):
     folder: str = "installed"
     is_repeatable: bool = True
     """False if a second call would find its work done."""
-    exit_code: int = 0
+    exit_code: int | None = 0
+    """None if the command does not end by itself. It is then killed after its first line of output."""
 
     @property
     def words(self) -> list[str]:
@@ -26,7 +26,7 @@ OFFLINE = (
     Command("--help"),
     Command("schema"),
     Command("export, the example", folder="example"),
-    Command("export, a fleet", folder="fleet"),
+    Command("export, a new fleet", folder="fleet", is_repeatable=False),
     Command("verify", ".", "repository"),
     Command("plan --git", "HEAD~..HEAD", "repository"),
     Command("rehearse healthy", folder="example"),
@@ -47,16 +47,16 @@ INSTALLED = (
     Command("rehearse --from-cluster", ONE),
     Command("runs", ONE),
     Command("report", ONE),
-    Command("watch, a finished run", f"{RUN} {ONE}"),
     Command("gate open", f"{ONE} --pool {CLUSTER}-workers --reason benchmark --yes", is_repeatable=False),
     Command("gate close", ONE, is_repeatable=False),
-    Command("gate skip, refused", f"{ONE} --yes", exit_code=3),
-    Command("brake", f"{ONE} --yes", is_repeatable=False),
-    Command("release", f"{ONE} --yes", is_repeatable=False),
+    Command("gate skip, refused", f"{ONE} --replacement {CLUSTER}-cp-1 --yes", exit_code=3),
+    Command("brake, at rest", f"{ONE} --yes"),
+    Command("release, at rest", f"{ONE} --yes"),
 )
 DRILL = Command("drill", ONE, is_repeatable=False)
 WITH_A_RUN = (
     Command("submit", ONE, is_repeatable=False),
+    Command("watch, until its first line", f"{ONE} -o json", exit_code=None),
     Command("approve, refused", ONE, exit_code=3),
     Command("stop", ONE, is_repeatable=False),
 )

@@ -16,7 +16,7 @@ import guards
 import workflows
 
 CLUSTER = "homelab"
-REPEATS, ENOUGH_SECONDS = 3, 2.5
+REPEATS, ENOUGH_SECONDS = 3, 1.2
 
 
 class Inputs:

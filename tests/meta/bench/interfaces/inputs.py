@@ -46,7 +46,7 @@ def write_inputs(folder: Path, clusters: int, machines: int, files: int) -> None
     """Write a folder for each input: `example`, `fleet`, `hooked` and `repository`, and empty ones for new configs."""
     example = yaml.safe_load((ROOT / "rollout.yaml").read_text())
     example["clusters"][0]["workers"][0]["replicas"] = machines - 3
-    many = fleet(clusters, spread=False, pools=True)
+    many = fleet(clusters, spread=False, pools=True) | {"serviceAccounts": ["guards", "submitter"]}
     hooked = many | {"hooks": {"afterMachine": [{"name": "greet", "python": "hooks.py:greet"}]}}
     configs = {"example": example, "fleet": many, "hooked": hooked}
     written(folder, {f"{name}/rollout.yaml": yaml.safe_dump(config) for name, config in configs.items()})

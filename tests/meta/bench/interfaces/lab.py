@@ -32,6 +32,7 @@ CLUSTER = "homelab"
 SIMULATED = ("Cluster", "MetalMachineTemplate", "TalosConfigTemplate", "TalosControlPlane", "MachineDeployment")
 SIMULATED += ("MachineSet", "Machine", "MetalMachine", "TalosConfig")
 """Owners come first, because the API server assigns new UIDs."""
+COMPLETED = {"workflows.argoproj.io/completed": "true"}
 CONTROLLERS = {
     CORE: "v1.14.2",
     "cluster-api-control-plane-talos-controller": "v0.5.13",
@@ -46,7 +47,7 @@ class Lab:
     workload: Client
 
     def requests(self) -> int:
-        """Return how many requests for objects the management API server has answered."""
+        """Return how many requests for objects the management API server has answered, a few of its own included."""
         metrics = self.management.get_raw("/metrics").decode()
         counters = re.findall(r'(?m)^apiserver_request_total\{.*resource="\w.*\} (\S+)$', metrics)
         return round(sum(map(float, counters)))
@@ -69,6 +70,7 @@ def lab(folder: Path, clusters: int, machines: int) -> Iterator[Lab]:
             list(threads.map(lambda each: _store_cluster(site, each, workload.read_bytes()), objects))
 
         finished = ended("healthy", folder / "outputs").get(WORKFLOW, "argo", RUN)
+        finished["metadata"]["labels"] |= COMPLETED
         for name in (RUN, *(f"{RUN}-{number}" for number in range(1, clusters))):
             _create(site.management, finished | {"metadata": finished["metadata"] | {"name": name}})
         yield site
@@ -100,7 +102,8 @@ def end_runs(site: Lab) -> None:
     """Stand in for Argo's controller: end the runs that were submitted."""
     for workflow in site.management.list(WORKFLOW, "argo", "", dict):
         if "status" not in workflow:
-            site.management.patch(WORKFLOW, "argo", workflow["metadata"]["name"], {"status": {"phase": "Failed"}})
+            change = {"metadata": {"labels": COMPLETED}, "status": {"phase": "Failed"}}
+            site.management.patch(WORKFLOW, "argo", workflow["metadata"]["name"], change)
 
 
 def _cluster_objects(name: str, workers: int) -> list[Object]:
