@@ -12,6 +12,7 @@ from guards.checks.outcome import (
     MAX_OUTCOME_LENGTH,
     CheckOutcome,
     CheckState,
+    NotConnected,
     UnusableCredential,
 )
 from guards.checks.session import WorkloadCluster, timed_session
@@ -48,6 +49,8 @@ class Evaluator:
                 outcome = self._evaluate_linstor(source)
             else:
                 outcome = self._evaluate_objects(source)
+        except NotConnected as error:
+            outcome = CheckOutcome(CheckState.FAILING, str(error), lacks_access=True, needs_connect=True)
         except (UnusableCredential, ValueError) as error:
             outcome = CheckOutcome(CheckState.FAILING, str(error), lacks_access=isinstance(error, UnusableCredential))
         except (CelMissing, KubeError, OSError) as error:

@@ -37,6 +37,8 @@ class CheckOutcome:
     message: str  # the observed value, or the error message
     lacks_access: bool = field(default=False, compare=False)
     """Whether a credential or a permission is missing or was rejected, which waiting does not change."""
+    needs_connect: bool = field(default=False, compare=False)
+    """Whether `message` advises running `capi-rollout connect`."""
 
 
 class UnusableCredential(Exception):
@@ -45,6 +47,10 @@ class UnusableCredential(Exception):
 
 class MissingKubeconfig(UnusableCredential):
     """Raised if no kubeconfig is stored for the workload cluster. Unlike a failed read, that never ends by itself."""
+
+
+class NotConnected(MissingKubeconfig):
+    """Raised if the missing kubeconfig is the one that `capi-rollout connect` stores."""
 
 
 def summarize_failures(failing: list[str], total: int, noun: str) -> CheckOutcome:

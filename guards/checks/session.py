@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 import yaml
 
 from guards.checks.credentials import SecretReader, bearer_authorization, write_optional_file
-from guards.checks.outcome import CHECK_LIMITS, MissingKubeconfig, UnusableCredential
+from guards.checks.outcome import CHECK_LIMITS, MissingKubeconfig, NotConnected, UnusableCredential
 from guards.kube.access import CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
@@ -81,10 +81,8 @@ class WorkloadCluster:
         kubeconfig = self.read_secret(secret, key)
         if not kubeconfig:
             if secret == KUBECONFIGS_SECRET:
-                advice = "`capi-rollout connect` stores it"
-            else:
-                advice = "expected a read-only kubeconfig"
-            raise MissingKubeconfig(f"{origin} is missing; {advice}")
+                raise NotConnected(f"{origin} is missing; `capi-rollout connect` stores it")
+            raise MissingKubeconfig(f"{origin} is missing; expected a read-only kubeconfig")
 
         with TemporaryDirectory() as folder:
             endpoint = endpoint_from_kubeconfig(kubeconfig, origin, Path(folder))

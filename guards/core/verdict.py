@@ -157,15 +157,17 @@ class Wait:
         return f"{RULE_KEY_PREFIX}{self.rule}" if self.until else self.key
 
     @property
+    def status(self) -> str:
+        """What the wait means for its pool, such as "w-1 is held"."""
+        if not self.delayed_machines_text:
+            return "not finished yet"
+        is_plural = ", " in self.delayed_machines_text
+        return f"{self.delayed_machines_text} {'are' if is_plural else 'is'} held"
+
+    @property
     def finding(self) -> Finding:
         """The wait as a finding that names the machines which it delays."""
-        if not self.delayed_machines_text:
-            status = "not finished yet"
-        elif ", " in self.delayed_machines_text:  # a list of several machines
-            status = f"{self.delayed_machines_text} are held"
-        else:
-            status = f"{self.delayed_machines_text} is held"
-        return with_status(Finding(self.rule, self.text, self.pool, remedies=self.remedies, key=self.key), status)
+        return with_status(Finding(self.rule, self.text, self.pool, remedies=self.remedies, key=self.key), self.status)
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,6 +220,8 @@ class Verdict:
     """
     causes: tuple[Finding, ...] = dataclasses.field(default=(), compare=False)
     """The findings for which the step fails. Empty if it does not."""
+    notes: tuple[str, ...] | None = dataclasses.field(default=None, compare=False)
+    """See `Result.notes`."""
 
     @classmethod
     def failed(
@@ -234,8 +238,8 @@ class Verdict:
     def with_findings(self, *more: Finding) -> "Verdict":
         """Return a copy with more findings in its status message. Meant for a verdict that ends the step."""
         code = self.exit or Exit.DONE
-        result = Result(code, self.message, causes=self.causes).adding(*more)
-        return replace(self, message=result.sentence, causes=result.causes)
+        result = Result(code, self.message, causes=self.causes, notes=self.notes).adding(*more)
+        return replace(self, message=result.sentence, causes=result.causes, notes=result.notes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,6 +274,8 @@ class Result:
     """
     label: str = dataclasses.field(default="", compare=False)
     """The kind of failure with which the status message begins, such as preflight's decision `refused`. Often empty."""
+    notes: tuple[str, ...] | None = dataclasses.field(default=None, compare=False)
+    """What the message of a success says besides that the step's machines are up to date. None for other messages."""
 
     @classmethod
     def failed(cls, code: Exit, *causes: Finding, label: str = "") -> "Result":
@@ -292,8 +298,9 @@ class Result:
         if not more:
             return self
         if self.exit is Exit.DONE:
-            opening = self.sentence.removesuffix(".")
-            return replace(self, sentence=f"{opening}; {sentences.format_findings(more)}")
+            opening, note = self.sentence.removesuffix("."), sentences.format_findings(more)
+            notes = None if self.notes is None else (*self.notes, note)
+            return replace(self, sentence=f"{opening}; {note}", notes=notes)
         causes = (*self.findings, *more)
         return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)
 

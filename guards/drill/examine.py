@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from guards.checks.credentials import SecretReader
 from guards.checks.evaluator import Evaluator
 from guards.checks.heartbeats import LEASE_READ_ERRORS, list_leases
-from guards.checks.outcome import CheckOutcome, CheckState
+from guards.checks.outcome import CheckOutcome, CheckState, NotConnected
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.machines.order import outdated_in_deletion_order
 from guards.core.gate.preconditions.findings import outcome_to_finding
@@ -45,6 +45,7 @@ from guards.runner.notifier import Receiver
 from guards.shared.argo.hooks import CALL_PARAMETER
 from guards.shared.argo.trials import ROWS_OUTPUT
 from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
+from guards.shared.messages.remedies import Purpose
 from guards.shared.messages.sentences import format_with_remedies
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
@@ -53,7 +54,6 @@ from guards.workloads.reader import require_access
 
 _PARALLEL_CHECKS = 4
 _MAX_CAUSES = 5  # in one precondition's row
-_CONNECT_COMMAND = "capi-rollout connect"
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,9 +138,7 @@ class Drill:
         detail = outcome.message
         if outcome.state is not CheckState.FAILING:
             detail = f"cannot be evaluated from a pod: {detail}"
-        command = "capi-rollout doctor"
-        if _CONNECT_COMMAND in detail:  # the message itself recommends it
-            command = _command("connect", self.parameters)
+        command = _command("connect", self.parameters) if outcome.needs_connect else "capi-rollout doctor"
         return DrillRow(title, "bad", detail, next=command)
 
     def _send_test_notification(self) -> DrillRow:
@@ -169,12 +167,13 @@ def _probe_row(parameters: Parameters, probe: Probe, outcomes: Sequence[Precondi
         elif outcome.status is Status.SKIPPED:
             skipped.append(f"not checked: {outcome.message}")
         else:
-            failures.append(_describe_failure(outcome))
+            failures.append(outcome)
 
     title = f"precondition {probe}"
     if failures:
-        verb = "connect" if _CONNECT_COMMAND in failures[0] else "plan"  # follow the advice in the message
-        return DrillRow(title, "bad", _list_causes(failures), next=_command(verb, parameters))
+        needs_connect = any(remedy.purpose is Purpose.CONNECT for remedy in failures[0].remedies)
+        causes = _list_causes([_describe_failure(failure) for failure in failures])
+        return DrillRow(title, "bad", causes, next=_command("connect" if needs_connect else "plan", parameters))
     if skipped:
         return DrillRow(title, "unknown", _list_causes(skipped), next=_command("plan", parameters))
     if warnings:
@@ -230,7 +229,7 @@ def _check_heartbeat_access(parameters: Parameters, secrets: SecretReader) -> Ch
     try:
         leases = list_leases(WorkloadCluster(parameters.cluster_namespace, parameters.cluster_name, secrets))
     except LEASE_READ_ERRORS as error:
-        return CheckOutcome(CheckState.UNKNOWN, str(error))
+        return CheckOutcome(CheckState.UNKNOWN, str(error), needs_connect=isinstance(error, NotConnected))
     return CheckOutcome(CheckState.PASSING, f"read {len(leases)} Node Leases")
 
 
@@ -240,5 +239,6 @@ def _check_workload_access(parameters: Parameters, secrets: SecretReader) -> Che
         with open_session() as client:
             require_access(client)
     except LEASE_READ_ERRORS as error:
-        return CheckOutcome(CheckState.UNKNOWN, f"{error}; if access is missing, run `{_CONNECT_COMMAND}`")
+        message = f"{error}; if access is missing, run `capi-rollout connect`"
+        return CheckOutcome(CheckState.UNKNOWN, message, needs_connect=True)
     return CheckOutcome(CheckState.PASSING, "may read the pods and their owners")

@@ -185,7 +185,7 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
     result = Result(
         exit_code, verdict.message, seen_at=poll.now, commands=verdict.pause_commands, causes=verdict.causes
     )
-    result = result.noting(session.remediation_summary())
+    result = replace(result, notes=verdict.notes).noting(session.remediation_summary())
 
     if wait := verdict.suspending_wait:
         if notifier:

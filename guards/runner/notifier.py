@@ -24,7 +24,7 @@ from guards.core.poll import Poll
 from guards.core.verdict import Result, Verdict
 from guards.core.wording.run.active_run import current_notifications
 from guards.core.wording.run.notifications import Message, had_nothing_to_do, result_message
-from guards.core.wording.run.status import describe_up_to_date
+from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.proxies import is_supported_proxy
 from guards.kube.api.transport import Limits, Transport, describe_failure_kind
@@ -110,9 +110,10 @@ class Notifier:
             return
         if had_nothing_to_do(result, poll.run_state):
             return
-        # The state of the last step's machines says little about the whole run, so keep only the notes that follow it.
-        notes = result.sentence.removeprefix(describe_up_to_date(poll, self._session.scope)).removeprefix("; ")
-        message = result_message(poll.parameters, replace(result, sentence=notes), poll.now, poll.run_state, poll)
+        if result.exit is Exit.DONE and result.notes is not None:
+            # The state of the last step's machines says little about the whole run, so keep only the notes.
+            result = replace(result, sentence="; ".join(result.notes))
+        message = result_message(poll.parameters, result, poll.now, poll.run_state, poll)
         self._deliver(poll, message)
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:

@@ -104,7 +104,7 @@ def node_test_regression(node_name: str, test: NodeTest, outcome: NodeTestOutcom
     if outcome.detail:
         text += f" ({outcome.detail})"
     remedy = _suggest_kubectl_describe("node", node_name)
-    if test is NodeTest.KUBELET and "tls" in outcome.detail:
+    if outcome.is_tls_error:
         advice = "check whether the kubelet's serving certificate awaits approval"
         remedy = in_workload_cluster(inspection_remedy(advice, _kubectl("", "get", "csr")))
     return Regression(f"{NAMESPACE}/{test}", text, node_name=node_name, remedies=(remedy,))

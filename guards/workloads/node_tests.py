@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import NamedTuple
 
 from guards.kube.api.transport import ConnectionFailed
@@ -55,6 +56,7 @@ class NodeTestOutcome:
     detail: str = ""
     passed_recently: bool = False
     history: ResultHistory | None = None  # None without a result
+    is_tls_error: bool = False  # whether the API server has reported one for its connection to the kubelet
 
     @property
     def flaps(self) -> bool:
@@ -180,7 +182,7 @@ class NodeTestReader:
                 reason = printable(self.view.with_latest_event(pod).unhealthy_reason, _MAX_DETAIL_CHARS)
             return _without_results(f"pod {pod.name} is not running: {reason}")
         except (Unreachable, Forbidden) as error:
-            failure = NodeTestOutcome(NodeTestResult.FAIL, _describe_kubelet_error(error))
+            failure = _kubelet_failure(error)
             return _without_results(f"the log of pod {pod.name} cannot be read") | {NodeTest.KUBELET: failure}
 
         for test in POD_TESTS:
@@ -231,22 +233,24 @@ def _parse_log(log: str) -> Iterator[_Line]:
                     yield _Line(time, NodeTest(match["test"]), NodeTestResult(match["result"]), match["detail"] or "")
 
 
-def _describe_kubelet_error(error: KubeError) -> str:
+def _kubelet_failure(error: KubeError) -> NodeTestOutcome:
     """Return why the kubelet serves no log. Raise the error if it is the API server that refuses our account.
 
     The API server passes on the kubelet's status. It has just accepted our credential for a list, so a 401 is the
     kubelet's. The kubelet's 403 names the resource `nodes`, for which we have not asked.
     """
+    failed = partial(NodeTestOutcome, NodeTestResult.FAIL)
     if isinstance(error, Unauthenticated):
-        return "HTTP 401: the kubelet does not trust the API server's client certificate"
+        return failed("HTTP 401: the kubelet does not trust the API server's client certificate")
     if isinstance(error, Forbidden):
         if "resource=nodes" not in str(error):
             raise error
-        return "HTTP 403: the API server's user has no right to the kubelet's API"
+        return failed("HTTP 403: the API server's user has no right to the kubelet's API")
     if isinstance(error, ConnectionFailed):
-        return "no answer, as when a firewall drops the packets to the kubelet's port"
-    # The cause, such as `tls: internal error`, follows two long URLs.
-    return printable(str(error).rpartition('": ')[2][-_MAX_DETAIL_CHARS:], _MAX_DETAIL_CHARS)
+        return failed("no answer, as when a firewall drops the packets to the kubelet's port")
+    # The API server's cause, such as `tls: internal error`, follows two long URLs.
+    cause = printable(str(error).rpartition('": ')[2][-_MAX_DETAIL_CHARS:], _MAX_DETAIL_CHARS)
+    return failed(cause, is_tls_error="tls" in cause)
 
 
 def _describe_offset(offset: timedelta) -> str:

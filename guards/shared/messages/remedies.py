@@ -43,6 +43,8 @@ class Purpose(StrEnum):
     """Shows information, such as a log, and changes nothing."""
     EXPLAIN = "explain"
     """Suggests running `capi-rollout explain`. The output of that command omits such remedies."""
+    CONNECT = "connect"
+    """Gives a probe its access to the workload cluster."""
     BRAKE = "brake"
     """Stops further removals, which is safe even while etcd has no quorum."""
     RUN = "run"

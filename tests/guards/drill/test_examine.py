@@ -102,7 +102,8 @@ def test_unreadable_cluster_fails_and_the_checks_are_still_evaluated(
 def test_check_that_does_not_pass_fails(
     cluster: Simulation, state: CheckState, seen: str, said: str, verb: str
 ) -> None:
-    row = drill(cluster, {"check a": lambda: CheckOutcome(state, seen)})[0]["check a"]
+    outcome = CheckOutcome(state, seen, needs_connect=verb == "connect")
+    row = drill(cluster, {"check a": lambda: outcome})[0]["check a"]
     assert row.result == "bad"
     assert row.seen.startswith(said)
     assert row.next.split()[1] == verb

@@ -46,7 +46,8 @@ def test_exclusion_from_load_balancers_is_a_regression_with_the_command_that_end
     ],
 )
 def test_failed_node_test_names_the_node_the_cause_and_where_to_look(test, result, words, command):
-    regression = node_test_regression(NEW, test, NodeTestOutcome(result, "tls: internal error"))
+    outcome = NodeTestOutcome(result, "tls: internal error", is_tls_error=test is NodeTest.KUBELET)
+    regression = node_test_regression(NEW, test, outcome)
     assert all(part in regression.text for part in (NEW, words, "tls: internal error"))
     assert commands(regression) == [command]
 

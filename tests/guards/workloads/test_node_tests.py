@@ -149,6 +149,7 @@ def test_unreadable_log_fails_the_kubelet_and_passes_nothing_but_the_clock():
     error = Unreachable('get /log: HTTP 500: Get "https://10.0.0.6:10250/containerLogs/a/b": tls: internal error')
     read = outcomes(cluster(error, error))
     assert (read["kubelet"].result, read["kubelet"].detail) == ("fail", "tls: internal error")
+    assert read["kubelet"].is_tls_error
     assert [test for test, outcome in read.items() if outcome.passed_recently] == ["clock"]
 
 

@@ -161,7 +161,7 @@ def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
         Level.WARNING, finding, since=poll.run_state.held_since, impact=impact, headline=headline
     )
     if wait.rule == "baseline" and wait.detail:  # a failed read or a node test, whose cause needs a line of its own
-        held = notice.what.partition(f": {wait.reason}")[0]
+        held = format_subject_and_cause(replace(finding, text=wait.status))
         return notice.model_copy(update={"headline": wait.reason, "details": (held, wait.detail)})
     return notice
 

@@ -142,14 +142,14 @@ def no_workers_note(poll: Poll) -> list[str]:
     return ["no MachineDeployments"] if lacks_workers else []
 
 
-def describe_success(poll: Poll, scope: Scope) -> str:
-    """Say how many machines are up to date, and which pools still keep outdated ones."""
-    parts = [describe_up_to_date(poll, scope)]
+def describe_what_is_left(poll: Poll, scope: Scope) -> list[str]:
+    """Say which pools keep outdated machines after a successful step."""
+    parts: list[str] = []
     if scope is Scope.WORKERS:
         parts += describe_on_delete_pools(replace(poll.snapshot, pools=poll.pools))
     if poll.scopes_with_pools[-1:] == (scope,):
         parts += describe_pools_left(poll)
-    return "; ".join(parts)
+    return parts
 
 
 def describe_up_to_date(poll: Poll, scope: Scope) -> str:
