@@ -1,7 +1,7 @@
-"""Rewording a message changes no behaviour.
+"""Rewording a message or a command changes no behaviour.
 
-Each situation is played twice: with the real sentences, and with every cause, instruction and status message made
-illegible, in the run and in the CLI. Code that reads a sentence then finds nothing, and the outputs differ.
+Each situation is played twice: with the real texts, and with every cause, instruction, status message and command made
+illegible, in the run and in the CLI. Code that reads one of them then finds nothing, and the outputs differ.
 """
 
 import json
@@ -19,7 +19,9 @@ from typer.main import get_command
 
 from guards.core.outcomes import PreconditionOutcome
 from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
+from guards.core.wording.remedies import stopped_pools
 from guards.shared.messages import sentences
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Remedy, Step
 from guards.simulator import faults
 from guards.simulator.wire import machines
@@ -39,21 +41,23 @@ PROSE = {
     Finding: ("text", "gist"),
     Wait: ("reason", "detail", "awaited_description"),
     PreconditionOutcome: ("message",),
-    Remedy: ("text",),
-    Step: ("text",),
-    Verdict: ("message",),
-    Result: ("sentence",),
-    Insight: ("what", "impact", "headline"),
+    Remedy: ("text", "action", "released_pools_text"),
+    Step: ("text", "action"),
+    Verdict: ("message", "notes", "pause_commands"),
+    Result: ("sentence", "notes", "commands"),
+    Insight: ("what", "impact", "headline", "commands"),
 }
-PROSE_KEYS = {"text", "what", "impact", "headline", "details", "sentence", "reason", "waitingFor"}
+PROSE_KEYS = {"what", "impact", "headline", "details", "sentence", "reason", "waitingFor"}
 REAL_TIME = {"lookedAt", "openedAt", "departedAt", "since", "seconds"}
 """The keys that can depend on how long a request to the fake API server really took."""
 _CIPHER = str.maketrans("AEIOU ;:,.[]()", "43107_|=~!<>{}")
 
 
-def illegible(text: str) -> str:
+def illegible(value: Any) -> Any:
     """Destroy every word and delimiter. The size stays, different texts stay different, and twice equals once."""
-    return text.upper().translate(_CIPHER)
+    if isinstance(value, tuple | list):
+        return type(value)(map(illegible, value))
+    return value.upper().translate(_CIPHER) if isinstance(value, str) else value
 
 
 def alter_sentences(patch: pytest.MonkeyPatch) -> None:
@@ -67,6 +71,8 @@ def alter_sentences(patch: pytest.MonkeyPatch) -> None:
 
     for kind, names in PROSE.items():
         patch.setattr(kind, "__init__", altering(kind.__init__, names))
+    write_command = AdvisedRun.__str__
+    patch.setattr(AdvisedRun, "__str__", lambda run: illegible(write_command(run)))
     for name in (
         "format_with_remedies",
         "format_with_rule",
@@ -146,6 +152,17 @@ def approval(lab: Enforced) -> None:
     supervise(lab, 5, checks="", canary='{"": {"beforeWorkers": true}}')
 
 
+def stopped(lab: Enforced) -> None:
+    lab.commit(FIRST)
+    assert lab.cli("stop").exit_code == 0
+
+
+def stopped_after_a_failure(lab: Enforced) -> None:
+    """Both a stored remedy and a current one advise a run that ends the stop."""
+    timeout_in_the_lease(lab)
+    assert lab.cli("stop").exit_code == 0
+
+
 SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     two_workers_down: {"nothing", "data"},
     member_down: {"nothing", "data", "quorum"},
@@ -156,6 +173,8 @@ SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     failing_check: {"nothing", "data"},
     suspended_for_a_check: {"nothing", "safeguards", "data"},
     approval: {"nothing"},
+    stopped: {"nothing"},
+    stopped_after_a_failure: {"nothing"},
 }
 """Each situation, with the losses of the remedies that `explain` must offer in it."""
 
@@ -172,16 +191,17 @@ def played(prepare: Callable[[Enforced], None], *, altered: bool = False) -> Ite
 
 
 def without_prose(document: Any) -> Any:
+    """Drop the texts that the layout cuts at delimiters. Make the others illegible, such as remedies and commands."""
     if isinstance(document, dict):
         return {key: None if key in PROSE_KEYS | REAL_TIME else without_prose(value) for key, value in document.items()}
-    return list(map(without_prose, document)) if isinstance(document, list) else document
+    return list(map(without_prose, document)) if isinstance(document, list) else illegible(document)
 
 
 def behaviour(lab: Enforced) -> dict[str, Any]:
     """Return all that the CLI prints, except the sentences: commands, the titles above them, warnings and JSON."""
     screen = lab.cli("explain").stdout.splitlines()[1:]
     return {
-        "screen": [line for line in screen if commands_in(line) or line[:1].strip()],
+        "screen": [illegible(line) for line in screen if commands_in(line) or line[:1].strip()],
         **{verb: without_prose(lab.document(verb)) for verb in ("explain", "status", "plan")},
     }
 
@@ -207,7 +227,7 @@ def test_altered_sentences_change_no_command_warning_or_json(prepare: Callable[[
     with played(prepare, altered=True) as lab:
         assert lab.cli("explain").stdout != text
         assert not (found := differences(expected, behaviour(lab))), found
-    assert {each["loss"] for each in expected["explain"]["remedies"]} == SITUATIONS[prepare]
+    assert {each["loss"] for each in expected["explain"]["remedies"]} == set(map(illegible, SITUATIONS[prepare]))
     for command in commands_in(text):
         assert "namespace storage" not in command
         if command.startswith("capi-rollout "):
@@ -223,6 +243,17 @@ def test_a_parser_of_our_sentences_is_noticed(monkeypatch: pytest.MonkeyPatch) -
         expected = behaviour(lab)
     with played(suspended_for_a_check, altered=True) as lab:
         assert '"suspendedFor": null' in differences(expected, behaviour(lab))
+
+
+def test_a_parser_of_our_commands_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    def by_its_words(remedy: Remedy) -> AdvisedRun | None:
+        return remedy.run if "submit" in remedy.command.split() and "--re" not in remedy.command else None
+
+    monkeypatch.setattr(stopped_pools, "_ordinary_run_of", by_its_words)
+    with played(stopped_after_a_failure) as lab:
+        expected = behaviour(lab)
+    with played(stopped_after_a_failure, altered=True) as lab:
+        assert illegible("which ends the stop") in differences(expected, behaviour(lab))
 
 
 @pytest.mark.parametrize("prepare", [two_workers_down, member_down, timeout_in_the_lease])
