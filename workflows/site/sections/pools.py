@@ -1,6 +1,7 @@
 """The pools of the config file: a control plane or an entry of `workers`, and their `defaults`."""
 
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 from typing import Annotated, Any
 
 import yaml
@@ -151,16 +152,21 @@ def _missing_key_errors(pool: object, path: KeyPath) -> Iterator[dict[str, Any]]
 
 def find_installer_image(patches: Iterable[str]) -> str:
     """Return the `machine.install.image` that strategic patches end up setting, or "" if they set none."""
+    images = [image for image in map(_installer_image_in, patches) if image]
+    return images[-1] if images else ""
+
+
+@lru_cache(256)  # pools share their patches, and one export asks several times
+def _installer_image_in(patch: str) -> str:
+    try:
+        documents = list(yaml.safe_load_all(patch))
+    except yaml.YAMLError:  # reported where patches are validated
+        return ""
     image = ""
-    for patch in patches:
-        try:
-            documents = list(yaml.safe_load_all(patch))
-        except yaml.YAMLError:  # reported where patches are validated
-            continue
-        for document in documents:
-            value = document
-            for key in ("machine", "install", "image"):
-                value = value.get(key) if isinstance(value, dict) else None
-            if value:
-                image = value if isinstance(value, str) else short_repr(value)
+    for document in documents:
+        value = document
+        for key in ("machine", "install", "image"):
+            value = value.get(key) if isinstance(value, dict) else None
+        if value:
+            image = value if isinstance(value, str) else short_repr(value)
     return image
