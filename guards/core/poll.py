@@ -6,7 +6,7 @@ There are two clocks. `Poll.now` is the pod's, whereas the timestamps of Kuberne
 server's, `Snapshot.server_time`. Use `timestamp_age` for those.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 from itertools import chain
@@ -16,6 +16,7 @@ from guards.core.model import Machine, Memoizing, Pool, Snapshot
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
 from guards.shared.runs import RunKind
+from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _NO_TIME = timedelta(0)

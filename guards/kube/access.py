@@ -5,7 +5,7 @@ with them.
 """
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 CAPI_GROUP = "cluster.x-k8s.io"
 CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
@@ -41,7 +41,7 @@ class Kind:
 
     def where(self, field: str, value: str) -> "Kind":
         """Return the kind for a list of only those objects that have this value, which must be a Kubernetes name."""
-        return replace(self, field_selector=f"{field}={value}")
+        return Kind(self.name, self.group, self.plural, self.versions, field_selector=f"{field}={value}")
 
     @property
     def resource(self) -> str:

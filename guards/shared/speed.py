@@ -1,10 +1,11 @@
-"""Two ways to save work that change no result."""
+"""Ways to save work that change no result."""
 
+import dataclasses
 import gc
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from functools import wraps
-from typing import TypeVar
+from functools import cache, wraps
+from typing import TYPE_CHECKING, TypeVar
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -28,6 +29,29 @@ def remember_last(function: Callable[[T], R]) -> Callable[[T], R]:
         return known[1]
 
     return call
+
+
+if TYPE_CHECKING:  # mypy checks the names and types of the fields only for this function
+    from dataclasses import replace as replace
+else:
+
+    def replace(record, /, **changes):
+        """Do what `dataclasses.replace` does. It is ten times as fast for a large record without slots, as RunState."""
+        state = vars(record) | changes if hasattr(record, "__dict__") else {}
+        if state.keys() != _plain_field_names(type(record)):
+            return dataclasses.replace(record, **changes)  # it drops cached properties, and rejects unknown names
+        copy = object.__new__(type(record))
+        object.__setattr__(copy, "__dict__", state)
+        return copy
+
+
+@cache
+def _plain_field_names(record_type: type) -> frozenset[str] | None:
+    """Return the names of the fields, or None if the constructor does more than to store them."""
+    fields = dataclasses.fields(record_type)
+    if hasattr(record_type, "__post_init__") or not all(field.init for field in fields):
+        return None
+    return frozenset(field.name for field in fields)
 
 
 @contextmanager

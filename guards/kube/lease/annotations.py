@@ -166,10 +166,11 @@ def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
         location = ".".join(str(part) for part in problem["loc"]) or "all of it"
         raise _annotation_error(lease, key, f"{location}: {problem['msg']}") from error
 
+    if schema is Object:  # it has no unknown keys and no parsed timestamps
+        return value
     raw = json.loads(text)
-    if schema is not Object:
-        rewritten = _type_adapter(schema).dump_python(value, mode="json", by_alias=True)
-        refuse_unknown_keys(describe_object(lease), lost_keys(raw, rewritten, key))
+    rewritten = _type_adapter(schema).dump_python(value, mode="json", by_alias=True)
+    refuse_unknown_keys(describe_object(lease), lost_keys(raw, rewritten, key))
     timestamp_error = next(_timestamp_errors(value, raw), None)
     if timestamp_error:
         raise _annotation_error(lease, key, timestamp_error)

@@ -386,4 +386,4 @@ RULES = BUDGET_RULES | GATE_RULES | PRECONDITION_RULES | REFUSAL_RULES | REMEDIA
 
 def look_up_rule(rule: str) -> RuleTraits:
     """Return the traits of the rule with this ID, or the defaults if this release does not know the rule."""
-    return RULES.get(rule, RuleTraits())
+    return RULES.get(rule) or RuleTraits()

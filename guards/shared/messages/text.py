@@ -30,7 +30,7 @@ _CLAUSE_TOKEN = re.compile(
 
 def printable(text: str, limit: int) -> str:
     """Return the text as one line of at most `limit` characters, with unprintable characters replaced by spaces."""
-    plain = "".join(char if char.isprintable() else " " for char in text)
+    plain = text if text.isprintable() else "".join(char if char.isprintable() else " " for char in text)
     if len(plain) <= limit:
         return plain
     return plain[: limit - len(_ELLIPSIS)] + _ELLIPSIS

@@ -1,6 +1,7 @@
 """The parts that all rendered objects share: the API version, metadata, conditions and references."""
 
 from datetime import datetime
+from functools import lru_cache
 from typing import Any
 
 from guards.simulator.records import Condition, ObjectRecord, PoolRecord
@@ -22,6 +23,7 @@ _FINALIZERS = {
 }
 
 
+@lru_cache(maxsize=4096)
 def format_timestamp(value: datetime) -> str:
     """Format a UTC time as the API server does, in whole seconds."""
     return value.strftime("%Y-%m-%dT%H:%M:%SZ")

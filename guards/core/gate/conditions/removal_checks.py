@@ -14,7 +14,6 @@ exceptions:
 """
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
@@ -37,6 +36,7 @@ from guards.parameters import Scope
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy
 from guards.shared.runs import RunKind
+from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _SILENT_FAULT_DELAY = timedelta(seconds=90)

@@ -14,7 +14,6 @@ Becoming Ready does not end this protection at once, because a failing host can 
 available for `RECOVERY_PERIOD`.
 """
 
-from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
@@ -35,6 +34,7 @@ from guards.core.poll import Poll, find_unavailable_machines, is_available, is_r
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
+from guards.shared.speed import replace
 from guards.shared.storage import Disks
 from guards.shared.values import Ready
 

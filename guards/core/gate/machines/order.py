@@ -97,10 +97,13 @@ def may_precede_a_new_machine(snapshot: Snapshot, pool: Pool, worker: Machine) -
     return _deletion_priority(snapshot, pool, worker) + PRIORITY_MARGIN >= _deletion_priority(snapshot, pool, new)
 
 
+def is_ordered_by_age(pool: Pool) -> bool:
+    return pool.deletion_order in ("Oldest", "Newest")
+
+
 def may_swap_order(snapshot: Snapshot, pool: Pool, one: Machine, other: Machine) -> bool:
     """Return whether two workers are so old that their order by age can change from one minute to the next."""
-    is_ordered_by_age = pool.deletion_order in ("Oldest", "Newest")
-    if not is_ordered_by_age or one.created_at == other.created_at or one.has_delete_annotation:
+    if not is_ordered_by_age(pool) or one.created_at == other.created_at or one.has_delete_annotation:
         return False  # their ages do not decide
     difference = abs(_deletion_priority(snapshot, pool, one) - _deletion_priority(snapshot, pool, other))
     younger_age = snapshot.server_time - max(one.created_at, other.created_at)
@@ -136,7 +139,7 @@ def _deletion_priority(snapshot: Snapshot, pool: Pool, machine: Machine) -> floa
     if machine.has_failed_health_condition or not machine.node_name:
         return _UNHEALTHY_PRIORITY
 
-    if pool.deletion_order not in ("Oldest", "Newest"):
+    if not is_ordered_by_age(pool):
         return _HEALTHY_PRIORITY
 
     # The age priority rises from 0 towards _UNHEALTHY_PRIORITY, and ties with it after about a year.

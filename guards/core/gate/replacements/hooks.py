@@ -14,7 +14,6 @@ started or ended since the hook was called.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
 from typing import TypeGuard
 
 from guards.core.gate.machines.removals import is_retried
@@ -29,6 +28,7 @@ from guards.core.wording import commands
 from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.speed import replace
 
 
 def before_hook_waits(poll: Poll, pool_key: str, machine: Machine) -> Iterator[Wait]:

@@ -22,7 +22,6 @@ the message "... is open, and waits for ...".
 """
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
 from guards.core.gate.machines.health_checks import (
@@ -54,6 +53,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.verdict import Wait
 from guards.parameters import Scope
+from guards.shared.speed import replace
 
 
 def open_replacements(poll: Poll) -> tuple[Replacement, ...]:

@@ -16,7 +16,6 @@ which is added to the limit.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.health import DOWN_AFTER, ready_condition_age
@@ -30,6 +29,7 @@ from guards.core.run_state import RunState
 from guards.core.wording.diagnoses.unused_permits import controller_may_retry
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted
