@@ -12,8 +12,6 @@ The names in `__all__` are stable; the modules that define them may move.
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from guards.shared.speed import rare_garbage_collection
-
 if TYPE_CHECKING:
     from workflows.exporter.files import export
     from workflows.library.drill import DrillResult, drill
@@ -213,6 +211,8 @@ if not TYPE_CHECKING:  # a type checker would otherwise accept any misspelt name
         """Import a public API name on first use. Hera takes a second to load, and most commands do not need it."""
         if name not in _DEFINITIONS:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from guards.shared.speed import rare_garbage_collection
+
         module, attribute = _DEFINITIONS[name]
         with rare_garbage_collection():
             return getattr(import_module(module), attribute)

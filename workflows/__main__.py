@@ -4,18 +4,15 @@ import atexit
 import gc
 import sys
 
+from guards.shared.speed import rare_garbage_collection
 from workflows.terminal import streams
-
-_ALLOCATIONS_BETWEEN_COLLECTIONS = 200_000  # Python's default is 700 or 2,000
 
 
 def main() -> None:
     """Run the CLI. A full disk, a closed pipe, a bad path or Ctrl-C ends it without a traceback."""
-    # Imports and API objects leave little garbage, and searching for it would take a quarter of a command's time.
-    gc.set_threshold(_ALLOCATIONS_BETWEEN_COLLECTIONS)
     atexit.register(gc.freeze)  # the interpreter's last collections then have nothing to search
     try:
-        with streams.detect_write_errors():
+        with rare_garbage_collection(), streams.detect_write_errors():
             _run_app()
     except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)

@@ -86,7 +86,8 @@ def extract_persisted_state(run_state: RunState) -> RunState:
         if is_starting_or_deleting or uid in run_state.down_since:
             milestones[uid] = milestone
     values = {field.name: getattr(run_state, field.name) for field in _PERSISTED_FIELDS}
-    return RunState(**values | {"milestones": milestones})
+    values["milestones"] = milestones
+    return RunState(**values)
 
 
 def is_same_state(run_state: RunState, other: RunState) -> bool:

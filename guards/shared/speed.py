@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 T = TypeVar("T")
 R = TypeVar("R")
 
-_ALLOCATIONS_BETWEEN_COLLECTIONS = 200_000
+_ALLOCATIONS_BETWEEN_COLLECTIONS = 200_000  # Python's default is 700 or 2,000
 
 
 def remember_last(function: Callable[[T], R]) -> Callable[[T], R]:

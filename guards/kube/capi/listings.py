@@ -5,7 +5,7 @@ When the kind is listed again, only the objects that have changed are parsed. A 
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from guards.kube.access import Kind
 from guards.kube.errors import Malformed, NotFound
@@ -18,12 +18,9 @@ ObjectParser = Callable[[Object, str], T]
 """The type of a function that parses a Kubernetes object, given the API version at which it was served."""
 
 
-class _Revision(NamedTuple):
-    """One state of one object, as it was served. The same revision always parses to the same row."""
-
-    api_version: str
-    uid: str
-    resource_version: str
+_Revision = tuple[str, str, str]
+"""One state of one object: its apiVersion, UID and resourceVersion. The same revision always parses to the same row."""
+_NO_REVISION = ("", "", "")  # never stored, because such an object is rejected
 
 
 class ObjectCache:
@@ -98,19 +95,31 @@ class ObjectCache:
         current: dict[_Revision, T] = {}
 
         def to_row(item: Object) -> T:
-            version = read_api_version(item, kind)
-            uid = require_str(item, "metadata", "uid")
-            revision = _Revision(version, uid, require_str(item, "metadata", "resourceVersion"))
-            if revision in previous:
-                current[revision] = previous[revision]
+            revision = _revision_of(item)
+            if revision in previous:  # it was checked at that time
+                row = previous[revision]
             else:
-                current[revision] = _parse_object(parse, item, version)
-            return current[revision]
+                version = read_api_version(item, kind)
+                require_str(item, "metadata", "uid")
+                require_str(item, "metadata", "resourceVersion")
+                row = _parse_object(parse, item, version)
+            current[revision] = row
+            return row
 
         self._rate_limiter.record_request()
         rows = self.cluster.list(kind, self.namespace, labels, to_row)
         self._rows_by_revision[kind] = current
         return rows
+
+
+def _revision_of(item: Object) -> _Revision:
+    """Return the revision without the strict accessors, which would take most of the time of an unchanged list."""
+    metadata = item.get("metadata")
+    if isinstance(metadata, dict):
+        api_version, uid, version = item.get("apiVersion"), metadata.get("uid"), metadata.get("resourceVersion")
+        if isinstance(api_version, str) and isinstance(uid, str) and isinstance(version, str):
+            return api_version, uid, version
+    return _NO_REVISION
 
 
 def _parse_object(parse: ObjectParser[T], item: Object, version: str) -> T:

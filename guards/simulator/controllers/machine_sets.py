@@ -23,8 +23,9 @@ def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) ->
     machines = machines_of(world, machine_set)
     _remediate(world, machine_set, machines)
     surplus = max(len(machines) - machine_set.replicas, 0)
-    for machine in deletion_order(machines)[:surplus]:
-        _delete(world, machine)
+    if surplus:
+        for machine in deletion_order(machines)[:surplus]:
+            _delete(world, machine)
 
     missing = machine_set.replicas - len(machines)
     failure = ""

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from operator import attrgetter
 from typing import Literal
 
 from guards.library.arguments import PhaseName
@@ -19,6 +20,7 @@ from guards.simulator.simulation import Simulation
 
 _QUIET_SECONDS = 1800.0
 """If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
+_VERSION_AND_TRUE_STATE = attrgetter("resource_version", "is_serving")
 
 
 @dataclass(frozen=True)
@@ -104,6 +106,7 @@ class MomentRecorder:
         self._world = world
         self._run_parameters = values
         self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
+        self._last_versions: Sequence[object] = []
         self._last_states: Sequence[object] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}  # in the order of their removal
@@ -134,6 +137,12 @@ class MomentRecorder:
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
+        # Most events change no Machine. Apart from the true state of its host, a change gives it a new version.
+        versions = list(map(_VERSION_AND_TRUE_STATE, machines))
+        if versions == self._last_versions:
+            return
+
+        self._last_versions = versions
         states = [(each.name, each.is_serving, each.is_reported_ready(), each.deleted) for each in machines]
         if states == self._last_states:
             return

@@ -6,8 +6,9 @@ A machine is "new" if it was created during the run, or was still starting when 
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import datetime
+from typing import NamedTuple
 
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.history import Event, MachineChanged, MachineState, MachineWaiting, ReplacementChanged, StepStarted
@@ -19,8 +20,7 @@ from guards.core.rollout.tracking.connectivity import counts_as_ready, is_explai
 from guards.core.rollout.tracking.replacements import is_new_in_run
 
 
-@dataclass(frozen=True, slots=True)
-class MachineObservation:
+class MachineObservation(NamedTuple):
     """The state of one Machine at one poll, as recorded in the run's events."""
 
     state: MachineState
