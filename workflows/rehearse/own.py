@@ -153,8 +153,9 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
 
 
 def _next_patch(version: str) -> str:
-    major, minor, patch = scan_version(version)
-    return Version(major, minor, patch + 1).tag
+    """Return the next patch release, or the next minor version if a snapshot names no patch."""
+    *leading, last = scan_version(version)
+    return Version(*leading, last + 1).tag
 
 
 # The user's choice of faults and pools

@@ -51,6 +51,13 @@ def test_columns_line_up_with_short_names():
 
 
 @pytest.mark.thorough
+def test_snapshot_may_name_a_version_without_a_patch(run: Run, folder: Path) -> None:
+    snapshot = written(folder, SNAPSHOT | {"version": "v1.35"})
+    result = run("rehearse", "--snapshot", str(snapshot), "--only", "prod")
+    assert result.exit_code == 0, result.stderr
+
+
+@pytest.mark.thorough
 def test_rehearse_takes_pool_sizes_from_config_file(run: Run) -> None:
     result = run("rehearse", "--cluster", "homelab", "--scope", "workers")
     assert result.exit_code == 0, result.stderr
