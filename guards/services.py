@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from guards.core.heartbeats import Heartbeats
 from guards.core.workloads import WorkloadQueries, WorkloadReadings
+from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
@@ -40,6 +41,10 @@ def build_environment(
     talos = _talos_client(subcommand, parameters, client, stop)
     receiver = build_receiver(parameters)
     environment = Environment(cluster=client, clock=client, journal=journal, talos=talos, receiver=receiver)
+
+    if subcommand in SCOPES and parameters.hooks and parameters.workflow_uid:
+        # The end of a hook shows only in the Workflow.
+        client.watch_object(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
 
     supervises = subcommand in (*SCOPES, WAIT_STEP)
     if supervises and parameters.checks:

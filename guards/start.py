@@ -10,6 +10,7 @@ from contextlib import closing, suppress
 from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.flags import BadInput, Command, read_command
+from guards.kube.access import LEASE
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.connect import connect
@@ -25,6 +26,7 @@ from guards.services import build_backstop_services, build_environment, build_pr
 from guards.shared.argo.stages import ROUND
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.argo.trials import DRILL_STEP, VERDICT_TEMPLATE
+from guards.shared.naming import lease_name
 from guards.steps import run_step
 from guards.subcommand_parameters import BackstopParameters, RoundParameters, SubmitParameters, VerdictParameters
 
@@ -82,6 +84,7 @@ def _run_subcommand(command: Command, client: Client, journal: Journal, stop: th
 
             result = run_backstop(client, clock, journal, parameters, build_backstop_services(parameters, clock))
         case RoundParameters():
+            client.watch_object(LEASE, parameters.cluster_namespace, lease_name(parameters.cluster_name))
             result = run_round(client, clock, journal, parameters)
         case SubmitParameters():
             from guards.runner.submitter import run_submit

@@ -37,7 +37,7 @@ class Kind:
     group: str
     plural: str
     versions: tuple[str, ...]
-    field_selector: str = ""  # sent with each list request; empty to list all objects
+    field_selector: str = ""  # sent with each list and watch request; empty for all objects
 
     def where(self, field: str, value: str) -> "Kind":
         """Return the kind for a list of only those objects that have this value, which must be a Kubernetes name."""

@@ -13,7 +13,7 @@ READ_RATE = (1, 120)
 """For gets, lists and new watches. A poll may be faster, and then sleeps until the average is within the limit."""
 LIST_RATE = (25, 9)
 """For lists. With `WATCH_RATE`, at most 150 requests in ten minutes. A machine's progress refills the burst."""
-WATCH_RATE = (8, 2)
+WATCH_RATE = (9, 2)
 """For opening watches. Each normally lasts five to ten minutes, but a proxy may close watches after seconds."""
 INTERACTIVE_RATE = (100, 120)
 """For the CLI's `watch`: generous, to show the latest state promptly. A machine's progress refills the burst."""

@@ -78,7 +78,7 @@ _GET_BACKSTOP = RbacRule(ARGO_GROUP, (CRON_WORKFLOW.plural,), ("get",), resource
 
 RUN_RULES = (
     RbacRule(ARGO_GROUP, (TASK_RESULT.plural,), ("create", "patch", "get", "update")),
-    RbacRule(ARGO_GROUP, (WORKFLOW.plural,), ("get", "list")),  # a run lists those that are queued behind it
+    RbacRule(ARGO_GROUP, (WORKFLOW.plural,), READ_VERBS),  # a run watches its own, and lists those queued behind it
     _GET_BACKSTOP,
 )
 POD_EVENT_RULES = (RbacRule(EVENTS_GROUP, (EVENT.plural,), ("list",)),)
@@ -133,7 +133,7 @@ def cluster_rbac_rules(
         *rbac_rules_for(providers, READ_VERBS),
         *(RbacRule(group, (plural,), READ_VERBS) for group, plural in infrastructure_machines),
         RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_CREATE_VERBS),
-        RbacRule(COORDINATION_GROUP, (LEASE.plural,), LEASE_NAMED_VERBS, leases),
+        RbacRule(COORDINATION_GROUP, (LEASE.plural,), (*LEASE_NAMED_VERBS, "watch"), leases),
         RbacRule(EVENTS_GROUP, (EVENT.plural,), ("create",)),
     ]
     if permits:

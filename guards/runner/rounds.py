@@ -178,7 +178,7 @@ def _hook_call_outputs(round_: Round) -> dict[str, str]:
 def _observe_rounds(
     cluster: ManagementCluster, clock: Clock, journal: Journal, parameters: RoundParameters
 ) -> Iterator[_RoundsObservation]:
-    """Poll the Lease forever, and yield the rounds that it records."""
+    """Poll the Lease forever, and yield the rounds that it records. A watch event of the Lease ends a pause early."""
     began_at = clock.now()
     observer = _Observer(cluster, clock, parameters, renewal_seen_at=began_at)
     while True:

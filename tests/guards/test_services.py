@@ -1,13 +1,17 @@
 """Which clients a step gets."""
 
 import threading
-from unittest.mock import Mock
+from unittest.mock import Mock, call
 
 import pytest
 
+from guards.kube.access import WORKFLOW
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.services import build_environment
+from tests.support.hooks.polls import hooks
+
+RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid"}
 
 
 @pytest.mark.thorough
@@ -25,3 +29,19 @@ def test_only_a_run_that_replaces_a_named_machine_can_ask_etcd(step, machine, as
     environment = build_environment(step, parameters, Mock(), Journal(), threading.Event())
     assert (environment.etcd is not None) is asks_etcd
     assert environment.talos is None
+
+
+@pytest.mark.parametrize(
+    ("step", "given", "watches"),
+    [
+        ("control-plane", RUN | hooks(), True),
+        ("workers", RUN | hooks(), True),
+        ("preflight", RUN | hooks(), False),
+        ("workers", RUN, False),
+        ("workers", hooks(), False),
+    ],
+)
+def test_only_a_step_that_waits_for_hooks_watches_its_workflow(step, given, watches):
+    client = Mock()
+    build_environment(step, Parameters.model_validate({"clusterName": "homelab"} | given), client, Journal(), Mock())
+    assert client.watch_object.call_args_list == ([call(WORKFLOW, "argo", "run")] if watches else [])

@@ -1,11 +1,18 @@
-"""A step that exits must not leave its estimate behind, because Argo would count all of it as done."""
+"""What a pod does around its subcommand.
+
+A step that exits must not leave its estimate behind, because Argo would count all of it as done.
+"""
 
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from guards.exits import Exit
-from guards.start import _end_progress
+from guards.flags import Command
+from guards.kube.access import LEASE
+from guards.start import _end_progress, _run_subcommand
+from guards.subcommand_parameters import RoundParameters
 
 ESTIMATE = "3000/6000"
 
@@ -43,3 +50,12 @@ def test_only_a_failed_step_keeps_its_estimate(monkeypatch, verb, reports, code,
     if reports:
         pod.report()
     assert pod.result == left
+
+
+def test_pod_of_a_round_watches_the_lease_that_it_polls(monkeypatch):
+    monkeypatch.setattr("guards.start.run_round", lambda *_: SimpleNamespace(exit=Exit.DONE))
+    run = {"workflow_name": "run", "workflow_namespace": "argo", "workflow_uid": "uid"}
+    given = RoundParameters(cluster_name="c", cluster_namespace="n", scope="workers", round=2, sequence="id", **run)
+    client = Mock()
+    _run_subcommand(Command("round", given, kubeconfig=None, context=None), client, journal=Mock(), stop=Mock())
+    client.watch_object.assert_called_once_with(LEASE, "n", "capi-rollout-c")

@@ -66,7 +66,7 @@ def next_poll_delay(poll: Poll, scope: Scope) -> timedelta:
 
 
 def _hook_poll_interval(poll: Poll) -> timedelta:
-    """Return how soon to reread the Workflow, because no event signals the end of a hook."""
+    """Return how soon to reread the Workflow, in case no watch event signals the end of a hook."""
     intervals = [preparation_poll_interval(poll)]
     for round_ in rounds_in_hook_stage(poll):
         if round_.stage_started_at:

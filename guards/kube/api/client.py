@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import TypeVar
 from urllib.parse import urlencode
 
-from guards.kube.access import ROLLOUT_PERMIT, Kind
+from guards.kube.access import ANY_LABELS, ROLLOUT_PERMIT, Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import Body, RequestSender
 from guards.kube.api.clock import ServerClock, monotonic_seconds
@@ -160,6 +160,10 @@ class Client:
         self._watched.update((kind, namespace, labels) for kind in new_kinds)
         start_watchers(self._watcher(kind, namespace, labels) for kind in new_kinds)
 
+    def watch_object(self, kind: Kind, namespace: str, name: str) -> None:
+        """Start watching one object, so that `wait` returns early when it changes."""
+        self.watch([kind.where("metadata.name", name)], namespace, ANY_LABELS)
+
     # -- writes
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
@@ -260,6 +264,8 @@ class Client:
             query = {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
             if labels:
                 query["labelSelector"] = labels
+            if kind.field_selector:
+                query["fieldSelector"] = kind.field_selector
             if resource_version:
                 query["resourceVersion"] = str(resource_version)
             path = f"{api_path(kind, self.served_version(kind), namespace)}?{urlencode(query)}"

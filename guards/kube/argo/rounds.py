@@ -1,7 +1,7 @@
 """Read the state of the rounds from a Workflow's status.
 
 A round is the group of Argo steps for one machine. Argo runs the rounds in a loop beside the supervising step
-(`control-plane` or `workers`), which can follow them only by polling the Workflow.
+(`control-plane` or `workers`), which can follow them only by reading the Workflow.
 """
 
 import json

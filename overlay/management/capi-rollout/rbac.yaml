@@ -63,6 +63,7 @@ rules:
   verbs:
   - get
   - list
+  - watch
 - apiGroups:
   - argoproj.io
   resources:
@@ -271,6 +272,7 @@ rules:
   verbs:
   - get
   - update
+  - watch
 - apiGroups:
   - events.k8s.io
   resources:

@@ -42,7 +42,7 @@ def test_requests_beyond_the_rbac_permissions_of_the_step_pods_are_forbidden() -
     with pytest.raises(Forbidden, match='in the namespace "kube-system"'):
         listed(simulation, MACHINE, "kube-system")
     with pytest.raises(Forbidden, match="cannot watch"):
-        simulation.watch([WORKFLOW], "argo", "")
+        simulation.watch([LEASE], NAMESPACE, "")
     assert not simulation.allowed("delete", MACHINE.group, MACHINE.plural, NAMESPACE)
     assert not simulation.allowed("get", "", "secrets", NAMESPACE)
     assert simulation.allowed("list", MACHINE.group, MACHINE.plural, NAMESPACE)

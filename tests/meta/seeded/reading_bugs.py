@@ -77,7 +77,7 @@ BUGS = (
         "tests/workflows/site/test_site.py::test_invalid_config_reports_key_and_reason[template of other machines]"),
     Bug("first-kind-granted", SITE, "for provider in cluster.infrastructure]", "for provider in cluster.infrastructure[:1]]",
         "tests/workflows/manifests/test_rbac.py::test_runner_is_granted_access_to_every_infrastructure_kind_of_a_cluster"),
-    Bug("every-lease", "guards/kube/rbac.py", "LEASE_NAMED_VERBS, leases),", "LEASE_NAMED_VERBS),",
+    Bug("every-lease", "guards/kube/rbac.py", '"watch"), leases),', '"watch")),',
         "tests/workflows/manifests/test_rbac.py::test_lease_get_and_update_are_limited_to_configured_cluster_names"),
     Bug("lease-asked-without-name", PERMISSIONS, "named_verbs, name)", "named_verbs)",
         "tests/guards/steps/test_steps.py::test_last_log_line_is_the_status_message"),

@@ -277,7 +277,13 @@ def test_lease_get_and_update_are_limited_to_configured_cluster_names(site: Site
         ("get", "capi-rollout-second"),
         ("update", "capi-rollout-homelab"),
         ("update", "capi-rollout-second"),
-        *((verb, f"capi-rollout.attention.{name}") for verb in ("get", "update") for name in ("homelab", "second")),
+        ("watch", "capi-rollout-homelab"),
+        ("watch", "capi-rollout-second"),
+        *(
+            (verb, f"capi-rollout.attention.{name}")
+            for verb in ("get", "update", "watch")
+            for name in ("homelab", "second")
+        ),
     }
 
 

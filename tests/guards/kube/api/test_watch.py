@@ -51,6 +51,15 @@ def test_watch_event_ends_wait_and_reports_changed_kind(client: Client, server: 
     assert asked["labelSelector"] == ["a=b"]
 
 
+def test_watch_of_one_object_selects_it_by_name_as_rbac_requires(client: Client, server: Faulty) -> None:
+    server.script = [stream(server, event("MODIFIED"))]
+    client.watch_object(MACHINE, "default", "a")
+    assert [kind.name for kind in client.wait(5)] == ["Machine"]
+    asked = query(server.seen[0])
+    assert asked["fieldSelector"] == ["metadata.name=a"]
+    assert "labelSelector" not in asked
+
+
 def test_watching_a_kind_twice_starts_one_watch(client: Client, server: Faulty) -> None:
     server.script = [stream(server)]
     client.watch([MACHINE], "default", "")
