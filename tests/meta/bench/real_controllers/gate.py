@@ -75,16 +75,25 @@ def safeguards() -> Object:
     return {"protect": "strict", "tryHooks": True, "preconditions": preconditions}
 
 
+def default_settings() -> Object:
+    return {"argo": {"instanceID": INSTANCE}, "syncPeriod": "1m"} | safeguards()
+
+
+def connect_stand_in(lab: Lab, stack: ExitStack) -> None:
+    """Connect the lab to a stand-in for its workload API server, which runs until `stack` is closed."""
+    workload, server = stack.enter_context(stand_in(lab.management, lab.namespace, lab.site.parent / "workload"))
+    lab.cli("connect", "--server", server, "--workload-kubeconfig", str(workload), "--yes")
+
+
 def bench() -> Iterator[Row]:
     with connected() as management, ExitStack() as stack:
         stack.enter_context(default_requeue_time(management))
         stack.enter_context(sync_period("1m"))
-        own = {"argo": {"instanceID": INSTANCE}, "syncPeriod": "1m"} | safeguards()
+        own = default_settings()
         options = {"settings": own}, {"settings": own | hooks("beforeMachine", "afterMachine")}, {"enforce": False}
         plain, hooked, ungated = stack.enter_context(labs(management, POOLS, options))
         for lab in plain, hooked:
-            workload, server = stack.enter_context(stand_in(management, lab.namespace, lab.site.parent / "workload"))
-            lab.cli("connect", "--server", server, "--workload-kubeconfig", str(workload), "--yes")
+            connect_stand_in(lab, stack)
         yield from admission(plain, ungated)
         yield from rollouts({"without hooks": plain, "with two hooks": hooked}, ungated)
         yield from requests_per_minute(plain)

@@ -37,12 +37,17 @@ def labs(management: Management, pools: dict[str, int], options: Iterable[Object
 
 
 @contextmanager
-def default_requeue_time(management: Management) -> Iterator[None]:
-    """Run a second Argo controller with the default requeue time, for the Workflows with the instance ID INSTANCE."""
+def default_requeue_time(management: Management, instead: str = "") -> Iterator[None]:
+    """Run a second Argo controller for the Workflows with the instance ID INSTANCE.
+
+    It has Argo's default requeue time, unless `instead` gives another.
+    """
     config = {"instanceID": INSTANCE, "metricsConfig": {"enabled": False}, "executor": argo.EXECUTOR}
     head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": INSTANCE, "namespace": ARGO_NAMESPACE}}
     management.apply(json.dumps(head | {"data": {"config": json.dumps(config)}}))
     command, env = (*argo.controller().argv, "--configmap", INSTANCE), {"LEADER_ELECTION_DISABLE": "true"}
+    if instead:
+        env["DEFAULT_REQUEUE_TIME"] = instead
     with subprocess.Popen(command, env=management.environment | env, stderr=subprocess.DEVNULL) as controller:
         try:
             yield
