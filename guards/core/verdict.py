@@ -9,14 +9,11 @@ pause the rollout. `reason` never has those commands, and `text` always has them
 """
 
 import dataclasses
-import json
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Annotated
-
-from pydantic import TypeAdapter
 
 from guards.exits import Exit
 from guards.shared.argo.step_names import RULE_KEY_PREFIX
@@ -24,7 +21,7 @@ from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Remedy, sort_by_risk
 from guards.shared.messages.rules import RuleId, StoredRuleId
 from guards.shared.messages.text import printable, truncate_bytes
-from guards.shared.stored import stored_as
+from guards.shared.stored import stored_as, stored_size
 
 _NO_RULE: StoredRuleId = ""
 
@@ -88,9 +85,6 @@ class Finding:
         """The name of the Machine that is the subject, or ""."""
         kind, _, name = self.subject.partition(" ")
         return name if kind == "Machine" else ""
-
-
-_FINDINGS = TypeAdapter(list[Finding], config={"defer_build": True})
 
 
 def with_status(cause: Finding, status: str) -> Finding:
@@ -389,7 +383,7 @@ def _shorten(finding: Finding) -> Finding:
 
 
 def _json_size(findings: list[Finding]) -> int:
-    return len(json.dumps(_FINDINGS.dump_python(findings, mode="json")))
+    return stored_size(findings, list[Finding])
 
 
 def _without_remedy(finding: Finding, dropped: Remedy) -> Finding:

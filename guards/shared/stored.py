@@ -6,10 +6,11 @@ Leases, RolloutPermits and Workflows outlive the release that wrote them, so the
 """
 
 import dataclasses
+import json
 from functools import cache
 from typing import Any, get_args
 
-from pydantic import Field
+from pydantic import Field, TypeAdapter
 from pydantic.fields import FieldInfo
 
 
@@ -25,3 +26,13 @@ def stored_key(field: dataclasses.Field[Any]) -> str:
         if isinstance(annotation, FieldInfo) and annotation.alias:
             return annotation.alias
     return field.name
+
+
+def stored_size(value: object, schema: Any) -> int:
+    """Return how many bytes the JSON of a value of the type `schema` takes at most."""
+    return len(json.dumps(type_adapter(schema).dump_python(value, mode="json", by_alias=True)))
+
+
+@cache
+def type_adapter(schema: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(schema)

@@ -19,10 +19,9 @@ import json
 from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from datetime import datetime
-from functools import cache
 from typing import Any
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.request_record import RequestRecord
@@ -35,7 +34,7 @@ from guards.kube.migrations.newer import NewerFormat, lost_keys, refuse_unknown_
 from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
 from guards.shared.speed import remember_last
-from guards.shared.stored import stored_key
+from guards.shared.stored import stored_key, type_adapter
 
 PREFIX = "capi-rollout/"
 _BUDGET_KEY = f"{PREFIX}budget"
@@ -146,11 +145,6 @@ def _load_durations(lease: Object) -> dict[str, ReplacementDurations]:
         return {}
 
 
-@cache
-def _type_adapter(schema: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(schema)
-
-
 def load_annotation(lease: Object, key: str, schema: Any) -> Any:
     """Parse an annotation as the type `schema`, or return None if the Lease does not have it."""
     text = get_annotation(lease, key)
@@ -160,7 +154,7 @@ def load_annotation(lease: Object, key: str, schema: Any) -> Any:
 def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
     """Strictly validate JSON text from the annotation `key`. Raise Malformed with the first error."""
     try:
-        value = _type_adapter(schema).validate_json(text, strict=True)
+        value = type_adapter(schema).validate_json(text, strict=True)
     except ValidationError as error:
         problem = error.errors()[0]
         location = ".".join(str(part) for part in problem["loc"]) or "all of it"
@@ -169,7 +163,7 @@ def _validate_json(lease: Object, key: str, schema: Any, text: str) -> Any:
     if schema is Object:  # it has no unknown keys and no parsed timestamps
         return value
     raw = json.loads(text)
-    rewritten = _type_adapter(schema).dump_python(value, mode="json", by_alias=True)
+    rewritten = type_adapter(schema).dump_python(value, mode="json", by_alias=True)
     refuse_unknown_keys(describe_object(lease), lost_keys(raw, rewritten, key))
     timestamp_error = next(_timestamp_errors(value, raw), None)
     if timestamp_error:
@@ -236,7 +230,7 @@ def encode_lease_state(lease_state: LeaseState) -> dict[str, str | None]:
 
 
 def request_annotation(record: RequestRecord) -> dict[str, str]:
-    return {REQUEST_KEY: _type_adapter(RequestRecord).dump_json(record, by_alias=True, exclude_defaults=True).decode()}
+    return {REQUEST_KEY: type_adapter(RequestRecord).dump_json(record, by_alias=True, exclude_defaults=True).decode()}
 
 
 def fits_in_lease(lease_state: LeaseState) -> bool:
@@ -306,13 +300,13 @@ def _dump_progress(lease_state: LeaseState) -> str | None:
 
 @remember_last  # most writes only renew the Lease
 def _dump_run_state(run_state: RunState) -> str:
-    return json.dumps(json.loads(_type_adapter(RunState).dump_json(run_state, by_alias=True, exclude_defaults=True)))
+    return json.dumps(json.loads(type_adapter(RunState).dump_json(run_state, by_alias=True, exclude_defaults=True)))
 
 
 def _dump_unless_empty(schema: Any, value: object) -> str | None:
     if not value:
         return None
-    return str(_type_adapter(schema).dump_json(value, by_alias=True).decode())
+    return str(type_adapter(schema).dump_json(value, by_alias=True).decode())
 
 
 def _size(annotations: Mapping[str, str | None]) -> int:
