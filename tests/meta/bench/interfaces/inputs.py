@@ -47,6 +47,7 @@ def write_inputs(folder: Path, clusters: int, machines: int, files: int) -> None
     example = yaml.safe_load((ROOT / "rollout.yaml").read_text())
     example["clusters"][0]["workers"][0]["replicas"] = machines - 3
     many = fleet(clusters, spread=False, pools=True) | {"serviceAccounts": ["guards", "submitter"]}
+    many["clusters"][-1]["trigger"] = False  # as `rollout` requires
     hooked = many | {"hooks": {"afterMachine": [{"name": "greet", "python": "hooks.py:greet"}]}}
     configs = {"example": example, "fleet": many, "hooked": hooked}
     written(folder, {f"{name}/rollout.yaml": yaml.safe_dump(config) for name, config in configs.items()})
