@@ -22,7 +22,7 @@ from guards.drill.rows import DrillRow, encode_rows, format_table_lines, parse_r
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.argo.nodes import FAILED_PHASES, get_input, get_output, list_argo_nodes, sort_by_start_time
-from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
+from guards.kube.argo.unstarted import CANNOT_START_PREFIX, cannot_start, explain_unstarted_pods, pending_duration
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -125,7 +125,7 @@ def _rows_of_drill_step(nodes: list[Object]) -> list[DrillRow]:
 
 def _describe_stuck_pods(nodes: list[Object]) -> Iterator[str]:
     for node in nodes:
-        if get_str(node, "type") == "Pod" and get_str(node, "message").startswith(CANNOT_START_PREFIX):
+        if get_str(node, "type") == "Pod" and cannot_start(node):
             yield f"{get_str(node, 'displayName')}: {get_str(node, 'message')}"
 
 
@@ -188,7 +188,6 @@ def _have_trials_ended(nodes: list[Object], call: str) -> bool:
 
 def _row_from_pod(trial: Trial, pod: Object, parameters: VerdictParameters, now: datetime) -> DrillRow | None:
     """Return the result of a trial that has a pod, or None while it is undecided."""
-    message = get_str(pod, "message")
     pending_time = pending_duration(pod, now)
     if get_str(pod, "phase") == "Succeeded":
         detail = _SUCCESS_TEXTS[trial.method]
@@ -196,7 +195,7 @@ def _row_from_pod(trial: Trial, pod: Object, parameters: VerdictParameters, now:
             detail += "\n" + get_output(pod, "result")
         return DrillRow(trial.title, "good", detail)
 
-    is_stuck = message.startswith(CANNOT_START_PREFIX) and pending_time > STUCK_POD_GRACE
+    is_stuck = cannot_start(pod) and pending_time > STUCK_POD_GRACE
     is_stuck_in_drill = parameters.drill and is_stuck
     has_failed = get_str(pod, "phase") in FAILED_PHASES
     has_timed_out = pending_time.total_seconds() > trial.seconds
@@ -240,7 +239,7 @@ def _diagnose_failure(trial: Trial, node: Object, parameters: VerdictParameters)
         return diagnosis
 
     # The pod has not started for another reason.
-    if message.startswith(CANNOT_START_PREFIX):
+    if cannot_start(node):
         return message, f"{kubectl} describe pod {pod_selector}"
     if get_str(node, "phase") == "Pending":
         return f"its pod has not started within {trial.seconds}s", f"{kubectl} describe pod {pod_selector}"

@@ -13,7 +13,7 @@ from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.argo.nodes import FAILED_PHASES, get_output, list_argo_nodes, node_position
-from guards.kube.argo.unstarted import CANNOT_START_PREFIX, explain_unstarted_pods, pending_duration
+from guards.kube.argo.unstarted import cannot_start, explain_unstarted_pods, pending_duration
 from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.argo.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
@@ -101,7 +101,7 @@ def _rows_without_verdict(workflow: Object, last_pod: Object, now: datetime, sub
     phase = get_str(workflow, "status", "phase")
 
     pod_message = get_str(last_pod, "message")
-    if pod_message.startswith(CANNOT_START_PREFIX):
+    if cannot_start(last_pod):
         describe_command = f"kubectl -n {namespace} describe pod -l workflows.argoproj.io/workflow={name}"
         return [DrillRow("step pod", "bad", pod_message, describe_command)]
     # The API server has rejected the pod. Argo would keep retrying for a long time, so the drill fails at once.

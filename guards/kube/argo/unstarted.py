@@ -20,6 +20,7 @@ from guards.shared.messages.text import printable
 T = TypeVar("T")
 CANNOT_START_PREFIX = "its pod cannot start: "
 MAX_CAUSE_CHARS = 400
+_CANNOT_START_KEY = "cannotStart"  # only in the copy of a node that `explain_unstarted_pods` returns
 _TIMED_OUT = re.compile(r"^timeout$|(specified|exceeded its) deadline")
 _NORMAL_STARTUP_MESSAGES = ("", "PodInitializing", "ContainerCreating")
 _POD_FAILURES = ("FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
@@ -64,9 +65,14 @@ def explain_unstarted_pods(
         cause = _find_cause(node_id, node, events)
         if cause not in _NORMAL_STARTUP_MESSAGES:
             message = CANNOT_START_PREFIX + printable(cause, MAX_CAUSE_CHARS)
-            explained_nodes[node_id] = node | {"message": message}
+            explained_nodes[node_id] = node | {"message": message, _CANNOT_START_KEY: True}
     status = workflow["status"] | {"nodes": explained_nodes}
     return workflow | {"status": status}
+
+
+def cannot_start(node: Object) -> bool:
+    """Return whether `explain_unstarted_pods` has found why the node's pod does not start."""
+    return _CANNOT_START_KEY in node
 
 
 def pending_duration(node: Object, now: datetime) -> timedelta:
