@@ -179,13 +179,14 @@ def test_hook_without_a_node_fails_at_its_timeout(seconds: int, more: Any, fails
         ([node("verdict", "Succeeded", rows=encode_rows([GOOD]))], "Failed", ["bad"]),
         ([node("verdict", "Failed", rows=encode_rows([GOOD, BAD]))], "Running", ["good", "bad"]),
         ([node("drill", "Succeeded", rows=encode_rows([GOOD]))], "Succeeded", ["bad"]),
-        ([node("drill", "Pending", CANNOT_START_PREFIX + "no image")], "Running", ["bad"]),
+        ([node("drill", "Pending", "no image")], "Running", ["bad"]),
         ([node("drill", "Error", 'pods "p" is forbidden: violates PodSecurity')], "Running", ["bad"]),
         ([], "Succeeded", ["bad"]),
     ],
 )
 def test_command_passes_only_on_the_verdict_of_a_drill_that_succeeded(nodes: Any, phase: str, results: Any) -> None:
-    assert [row.result for row in read_drill_rows(workflow(*nodes, phase=phase), NOON, NOON)] == results
+    explained = explain_unstarted_pods(None, workflow(*nodes, phase=phase), lambda _: True)
+    assert [row.result for row in read_drill_rows(explained, NOON, NOON)] == results
 
 
 def test_table_ends_a_row_with_its_command_and_prints_no_control_character() -> None:
