@@ -119,3 +119,18 @@ def test_exit_handler_reports_an_internal_error_if_the_workflow_that_it_reads_ha
     ending = derive_run_result(workflow(GO, uid="uid-2"), ME)
     assert ending is not None
     assert ending.exit is Exit.BUG
+
+
+@pytest.mark.parametrize(("namespace", "flag"), [("argo", ""), ("rollouts", " -n rollouts")])
+def test_advice_after_a_stop_during_a_suspension_names_the_namespace_of_the_runs(namespace: str, flag: str) -> None:
+    waiting = step("wait", "Failed", ("Failed", "workflow shutdown with strategy:  Stop"))
+    stopped = workflow(GO, waiting) | {"spec": {"shutdown": "Stop"}}
+    me = parameters(workflowName="run", workflowNamespace=namespace, workflowUid="uid-1", scope="workers")
+
+    ending = derive_run_result(stopped, me)
+
+    assert ending is not None
+    assert "stopped while it was suspended" in ending.sentence
+    cluster = f"--cluster {me.cluster_name} --cluster-namespace {me.cluster_namespace}"
+    commands = [remedy.command for finding in ending.findings for remedy in finding.remedies]
+    assert commands == [f"capi-rollout submit {cluster} --scope workers{flag}"]
