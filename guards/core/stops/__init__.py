@@ -8,7 +8,8 @@ The Lease stores it in the `RequestRecord`, as `stop` (what is still stopped) an
 - What ends it: `ending`. Only a person's ordinary run does, for the pools that it covers, once it has passed preflight.
 
 To find why a stop has ended, look for the first such run that was created after `stopped_at`. The record's `request`
-names the latest run, with its origin, scope and pools. `ending` says when a run also ends the stop of other pools.
+names only the latest run, and the backstop clears it once nothing is left to do. `ending` says when a run also ends the
+stop of other pools. If `stopped_at` is missing, the stop was never recorded, or was lost with the Lease.
 
 The I/O is elsewhere. `guards.kube.argo.shutdowns` reads from a Workflow whether and when a person has ended it,
 `guards.runner.requests` and `guards.steps.preflight` store the result, and `workflows.status.stop` is the command.

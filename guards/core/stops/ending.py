@@ -1,7 +1,7 @@
 """Decide which run ends a stop, and for which pools. Nothing else ends one: no commit, no revert and no time.
 
 The run must be a person's ordinary one, and pass preflight. Preflight has already refused it if it was asked for before
-the stop (`runs`).
+the stop (`runs`). The stop is stored only in the Lease, so deleting that loses it without any decision here.
 """
 
 from dataclasses import replace
