@@ -420,6 +420,7 @@ def test_other_providers_roll_out_in_the_worker_order(site, provider):
         ({"pools": {"web": -1}}, "1 to 1000"),
         ({"pools": ["web"]}, "pass parameters="),
         ({"changed": "web"}, "expected a list"),
+        ({"faults": Fault.power_off("web-1")}, "expected a list"),
         ({"faults": [Fault.power_off("web1")]}, "did you mean web-1"),
         ({"faults": [Fault.failing_check("shp")]}, "did you mean shop"),
         ({"approve_after": "5"}, "approve_after"),

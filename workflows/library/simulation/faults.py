@@ -78,6 +78,8 @@ class FaultInjector:
         self.workloads = SimulatedWorkloads(world)
         self.last_fault_second = 0.0  # when the last of the scheduled faults begins or ends
 
+        if isinstance(requested, Fault):
+            raise RunError("faults is one Fault, expected a list. Next: put it in brackets")
         for fault in requested:
             self._validate(fault)
             self._unused_faults.append(fault)
