@@ -13,6 +13,8 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
+from pydantic.alias_generators import to_snake
+
 from guards.core.lease_state import RemediationRecord
 from guards.kube.access import LEASE
 from guards.kube.lease.annotations import parse_lease_state
@@ -87,7 +89,7 @@ class Stage:
         if self.pods:
             with self.management.lock:
                 self.bench.again()
-        settings = self.bench.settings().model_dump(mode="json", by_alias=True)
+        settings = self.bench.settings().model_dump(mode="json", by_alias=True, include=set(map(to_snake, OWN)))
         own = {**PATIENCE, **{name: str(settings[name]) for name in OWN}, **self.parameters}
         file = self.folder / f"parameters-{len(self.pods)}.json"
         file.write_text(json.dumps([{"name": name, "value": value} for name, value in own.items()]))

@@ -38,9 +38,9 @@ def test_no_submodule_of_workflows_has_the_same_name_as_a_public_function_or_cla
 def test_type_checkers_resolve_each_public_name_to_the_object_that_is_imported_lazily_at_runtime() -> None:
     """A type checker must resolve each public name to the same object as the lazy import."""
     tree = ast.parse((ROOT / "workflows/__init__.py").read_text())
-    imported = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.module != "typing"]
-    told = {name.asname or name.name: (node.module, name.name) for node in imported for name in node.names}
-    assert {name: place for name, place in told.items() if name != "import_module"} == workflows._DEFINITIONS
+    [block] = [node for node in tree.body if isinstance(node, ast.If) and isinstance(node.body[0], ast.ImportFrom)]
+    told = {name.asname or name.name: (node.module, name.name) for node in block.body for name in node.names}
+    assert told == workflows._DEFINITIONS
     assert all((ROOT / package / "py.typed").exists() for package in ("guards", "workflows"))
 
 
