@@ -64,7 +64,7 @@ def test_run_that_replaces_a_named_machine_mounts_the_credential_to_ask_etcd(tmp
 def test_setting_reaches_the_run_and_turns_on_the_hosts_precondition(tmp_path):
     received = parameters(site(tmp_path, REBOOT, only_line()))
     assert received.reboot_freed
-    assert received.preconditions == "hosts"
+    assert list(received.preconditions.probes) == ["hosts"]
 
 
 @pytest.mark.thorough
