@@ -7,7 +7,6 @@ RolloutPermit takes precedence over them.
 """
 
 from collections.abc import Callable
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -15,6 +14,7 @@ from guards.kube.errors import Invalid
 from guards.kube.ports import Object
 from guards.shared.admission import ScaleDownGatedPools
 from guards.simulator.records import MachineRecord, MachineSetRecord, ObjectRecord, PoolRecord
+from guards.simulator.wire.objects import copy_json
 
 ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
@@ -80,7 +80,7 @@ class Admission:
 
     def store(self, version: int, status: Object | None) -> None:
         """Record a write to the RolloutPermit."""
-        self.permit_revisions.append(PermitRevision(self._seconds(), version, deepcopy(status)))
+        self.permit_revisions.append(PermitRevision(self._seconds(), version, copy_json(status)))
 
     @property
     def cached_revision(self) -> PermitRevision:

@@ -1,6 +1,5 @@
 """Simulate the RolloutPermit object: its installation and its status subresource."""
 
-from copy import deepcopy
 from dataclasses import replace
 
 from guards.kube.access import ROLLOUT_PERMIT
@@ -10,6 +9,7 @@ from guards.shared.naming import permit_name
 from guards.simulator import stored
 from guards.simulator.state import ClusterState
 from guards.simulator.stored import StoredObject
+from guards.simulator.wire.objects import copy_json
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
@@ -73,6 +73,6 @@ def _require_fields(record: StoredObject, entry: Object, target_kind: str, requi
 def write_status(world: ClusterState, record: StoredObject, status: Object) -> None:
     """Store the status without validation. A write that changes nothing keeps the resourceVersion."""
     if status != record.body.get("status"):
-        record.body = {"status": deepcopy(status)}
+        record.body = {"status": copy_json(status)}
         world.touch(record)
         world.admission.store(record.resource_version, status)

@@ -87,6 +87,8 @@ class Simulation(World):
         self.boot_id = "management"  # of the host on which the next pod runs
         self.wait_lag_seconds = 0.0  # each wait ends so late, and a step then sees several changes in one poll
         self.volume: Volume | None = None
+        self.shares_objects = False
+        """Whether clients get the cached objects instead of copies. That is faster, but they must not change them."""
         self._watched: dict[str, Kind] = {}
         self._render_cache: dict[str, _CachedObject] = {}  # by UID
 
@@ -327,6 +329,8 @@ class Simulation(World):
     def _render(self, record: ObjectRecord) -> Object:
         """Return the API object for a client, with its own shallow copies of the metadata, spec and status."""
         rendered = self._render_shared(record)
+        if self.shares_objects:
+            return rendered
         return {key: value.copy() if type(value) is dict else value for key, value in rendered.items()}
 
     def _render_shared(self, record: ObjectRecord) -> Object:

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Callable
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
@@ -12,7 +11,7 @@ from guards.kube.errors import Conflict, Invalid
 from guards.kube.ports import Object
 from guards.simulator.records import MachineRecord, ObjectRecord
 from guards.simulator.state import ClusterState
-from guards.simulator.wire.objects import format_timestamp
+from guards.simulator.wire.objects import copy_json, format_timestamp
 
 _RFC_1123_SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 _MICRO_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}(Z|[+-]\d\d:\d\d)")
@@ -93,7 +92,7 @@ def check_update(kind: Kind, version: str, record: StoredObject, body: Object) -
 def store(world: ClusterState, record: StoredObject, body: Object) -> StoredObject:
     """Store the body, labels and annotations. A write that changes nothing keeps the resourceVersion."""
     metadata = body["metadata"]
-    content = deepcopy({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
+    content = copy_json({key: value for key, value in body.items() if key not in ("apiVersion", "kind", "metadata")})
     labels = dict(metadata.get("labels", {}))
     annotations = dict(metadata.get("annotations", {}))
 
@@ -168,7 +167,7 @@ def render_stored(record: StoredObject, api_version: str) -> Object:
         metadata["labels"] = dict(record.labels)
     if record.annotations:
         metadata["annotations"] = dict(record.annotations)
-    return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata} | deepcopy(record.body)
+    return {"apiVersion": api_version, "kind": record.kind, "metadata": metadata, **copy_json(record.body)}
 
 
 def emit_warning(world: ClusterState, machine: MachineRecord, reason: str, note: str) -> None:

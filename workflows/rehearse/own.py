@@ -146,6 +146,7 @@ def start_upgrade(  # noqa: PLR0913 - the simulator's options
         provider=SIDEROLABS if provider == ANY_PROVIDER else provider,
         start=start,
     )
+    simulation.shares_objects = True  # the steps only read them
     apply_sync_period(simulation, parameters)
     for pool in pools:
         simulation.change_pool_spec(pool.name, version=_next_patch(blueprint.version))

@@ -1,9 +1,7 @@
 """TalosControlPlane and TalosConfig at v1beta1, which only the sidero-community providers serve."""
 
-from copy import deepcopy
-
 from guards.simulator.records import Condition, MachineRecord, ObjectRecord, PoolRecord, Template
-from guards.simulator.wire.objects import Object, object_reference, render_conditions
+from guards.simulator.wire.objects import Object, copy_json, object_reference, render_conditions
 
 VERSION = "v1beta1"
 _UNCHANGED_STATUS_FIELDS = ("replicas", "readyReplicas", "version", "bootstrapped", "observedGeneration")
@@ -12,7 +10,7 @@ _UNCHANGED_STATUS_FIELDS = ("replicas", "readyReplicas", "version", "bootstrappe
 def convert_to_v1beta1(record: ObjectRecord, older: Object, namespace: str) -> Object:
     """Convert a TalosControlPlane or TalosConfig from v1alpha3 to v1beta1. `older` is the v1alpha3 object."""
     group = older["apiVersion"].partition("/")[0]
-    converted: Object = deepcopy(older) | {"apiVersion": f"{group}/{VERSION}"}
+    converted: Object = copy_json(older) | {"apiVersion": f"{group}/{VERSION}"}
 
     if isinstance(record, PoolRecord):
         _convert_control_plane(converted, record, namespace)

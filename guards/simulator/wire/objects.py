@@ -29,6 +29,15 @@ def format_timestamp(value: datetime) -> str:
     return value.strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
+def copy_json(value: Any) -> Any:
+    """Return a deep copy of JSON data, several times as fast as `deepcopy`."""
+    if isinstance(value, dict):
+        return {key: entry if type(entry) is str else copy_json(entry) for key, entry in value.items()}
+    if isinstance(value, list):
+        return [copy_json(entry) for entry in value]
+    return value
+
+
 def api_version(kind: str, capi: str) -> str:
     if kind == "TalosControlPlane":
         return f"{CONTROL_PLANE_GROUP}/{_CONTROL_PLANE_VERSION}"

@@ -8,7 +8,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from operator import attrgetter
 from typing import Literal
 
 from guards.library.arguments import PhaseName
@@ -20,7 +19,6 @@ from guards.simulator.simulation import Simulation
 
 _QUIET_SECONDS = 1800.0
 """If no machine changes for this long, Cluster API has nothing left to do. This exceeds its longest retry delay."""
-_VERSION_AND_TRUE_STATE = attrgetter("resource_version", "is_serving")
 
 
 @dataclass(frozen=True)
@@ -137,8 +135,9 @@ class MomentRecorder:
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
         machines = self._world.machines()
-        # Most events change no Machine. Apart from the true state of its host, a change gives it a new version.
-        versions = list(map(_VERSION_AND_TRUE_STATE, machines))
+        # Most events change no Machine. Apart from the true state of its Node, a change gives it a new version.
+        serving_nodes = [each.node is not None and each.node.is_serving for each in machines]
+        versions = (serving_nodes, [each.resource_version for each in machines])
         if versions == self._last_versions:
             return
 
