@@ -10,13 +10,13 @@ A reboot or delete is stored before it is sent, so that a crash cannot make a ru
 3. `prune_remediations` drops it once its machine is gone and it no longer counts against `maxRemediations`.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Annotated
 
-from guards.core.model import Snapshot
+from guards.core.model import Pool, Snapshot
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import Exit
@@ -260,7 +260,7 @@ def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> t
 
     An action counts if it is less than 24 h old, or if its pool's `metadata.generation` has not changed since.
     """
-    current_generations = pool_generations(snapshot)
+    current_generations = pool_generations(snapshot.pools)
     period_start = snapshot.taken_at - _BUDGET_PERIOD
 
     budgeted = []
@@ -273,9 +273,9 @@ def find_budgeted_remediations(lease_state: LeaseState, snapshot: Snapshot) -> t
     return tuple(budgeted)
 
 
-def pool_generations(snapshot: Snapshot) -> dict[str, int]:
+def pool_generations(pools: Iterable[Pool]) -> dict[str, int]:
     """Return each pool's `metadata.generation`, by pool UID."""
-    return {pool.uid: pool.generation for pool in snapshot.pools}
+    return {pool.uid: pool.generation for pool in pools}
 
 
 def _is_same_action(left: RemediationRecord, right: RemediationRecord) -> bool:

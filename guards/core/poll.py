@@ -47,6 +47,11 @@ class Poll(Memoizing):
         return self.snapshot.taken_at
 
     @cached_property
+    def run_started_at(self) -> datetime:
+        """Return when the run started, on the API server's clock."""
+        return self.run_state.started_at + self.snapshot.server_clock_offset
+
+    @cached_property
     def scopes(self) -> tuple[Scope, ...]:
         """Return what this run rolls out, in order: the control plane, the workers, or both."""
         return tuple(scope for scope in SCOPES if self.parameters.covers(scope))
@@ -179,8 +184,14 @@ class Poll(Memoizing):
         """
         if all(getattr(self.run_state, name) is value for name, value in changes.items()):
             return self
-        poll = replace(self, run_state=replace(self.run_state, **changes))
+        poll = self.with_other_run_state(replace(self.run_state, **changes))
         poll.memoized_results.update(self.memoized_results)
+        return poll
+
+    def with_other_run_state(self, run_state: RunState) -> "Poll":
+        """Return a copy of this poll with another run state. It keeps only what was computed without the run state."""
+        poll = Poll(self.snapshot, run_state, self.parameters)
+        vars(poll).update(scopes=self.scopes, pools=self.pools, machines=self.machines)
         return poll
 
 

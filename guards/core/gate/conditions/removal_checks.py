@@ -140,8 +140,7 @@ def _is_scale_up(poll: Poll, machine: Machine) -> bool:
     A machine that becomes Ready normally restarts the `stableFor` period of every pool's health checks. A machine from
     a scale-up does not restart it for other pools, because an autoscaler could then delay their rollout forever.
     """
-    run_start_on_server = poll.run_state.started_at + poll.snapshot.server_clock_offset
-    if machine.created_at < run_start_on_server or not is_recently_created(machine, poll):
+    if machine.created_at < poll.run_started_at or not is_recently_created(machine, poll):
         return False
     rolling_pools = [pool for pool in poll.run_state.pinned_pools.values() if not pool.is_idle]
     return not any(pool.scope == machine.scope and pool.name == machine.pool for pool in rolling_pools)

@@ -18,7 +18,7 @@ from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
-from guards.core.gate.machines.health import is_down, is_stable
+from guards.core.gate.machines.health import is_down, is_stable, unstable_uids
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
@@ -103,7 +103,8 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
 
     is_deleting = any(machine.deleting_since is not None for machine in machines)
     if is_deleting or count_stable_machines(poll, pool) + len(may_be_down) < pool.replicas:
-        unstable = [machine for machine in must_be_up if not is_stable(machine, poll)]
+        all_unstable = unstable_uids(poll)
+        unstable = [machine for machine in must_be_up if machine.uid in all_unstable]
         awaited = join_machine_names(unstable) if unstable else "a replacement"
         yield Finding("budget", f"waiting for {awaited}")
 

@@ -108,11 +108,10 @@ def _was_down_at_unseen_creation(poll: Poll, machine: Machine) -> bool:
     if down_since is None or is_ready(machine):
         return False
     earliest = machine.created_at + SAME_AGE_TOLERANCE
-    run_started_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     rosters = gate_of(poll.snapshot).records.roster_by_pool
     for group in group_machines_by_pool(poll):
         has_served = any(other.name not in never_ready_workers(poll) for other in group.machines)
-        newer = [other for other in group.machines if earliest < other.created_at < run_started_at]
+        newer = [other for other in group.machines if earliest < other.created_at < poll.run_started_at]
         has_grown = any(down_since < _ready_or_created_at(other) for other in newer)
         if group.pool_key not in rosters and has_served and has_grown:
             return True
@@ -131,9 +130,8 @@ def _returned_just_before_run(poll: Poll, machine: Machine, record: Replacement)
         return False
     if not is_available(machine) or machine.name == record.successor_name:
         return False
-    run_started_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     existed_at_wipe = machine.created_at < wiped_at
-    returned_before_run = wiped_at < ready_at < run_started_at
+    returned_before_run = wiped_at < ready_at < poll.run_started_at
     return existed_at_wipe and returned_before_run and not has_recovered(poll, machine)
 
 

@@ -53,10 +53,9 @@ def _note_initial_state(poll: Poll) -> RunState:
 
 def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
-    began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
     if machine.orphan_reason:
         return False
-    return machine.created_at >= began_at or machine.uid in poll.run_state.initially_starting_uids
+    return machine.created_at >= poll.run_started_at or machine.uid in poll.run_state.initially_starting_uids
 
 
 def _count_replaced(pool: Pool, poll: Poll) -> int:
@@ -109,7 +108,7 @@ def updated_paces(stored: Mapping[str, ReplacementDurations], poll: Poll) -> dic
 
 
 def _measure_finished_pools(poll: Poll) -> tuple[tuple[str, ReplacementDurations], ...]:
-    began_at = poll.run_state.started_at + poll.snapshot.server_clock_offset
+    began_at = poll.run_started_at
     finished_scopes = [scope for scope in poll.scopes if not describe_unfinished(poll.snapshot, (scope,), poll.pools)]
     paces = []
     for pool in poll.pools:

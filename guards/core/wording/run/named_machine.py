@@ -33,5 +33,5 @@ def describe_replaced(poll: Poll, scope: Scope) -> str:
 def _lacks_successor(poll: Poll, pool: Pool) -> bool:
     """Return whether the run has seen the named machine, and its pool has had no new one since."""
     pin = poll.run_state.named_machine
-    began_at = (poll.run_state.started_at + poll.snapshot.server_clock_offset).replace(microsecond=0)
+    began_at = poll.run_started_at.replace(microsecond=0)
     return bool(pin and pin.uid) and all(each.created_at < began_at for each in poll.snapshot.machines_in_pool(pool))
