@@ -104,7 +104,8 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
         ),
     }
     with closing(Client(connect(str(management.kubeconfig)))) as client:
-        written = write_gate(client, replace(read_gate(client, gate.namespace, "a"), **wanted))
+        write_gate(client, replace(read_gate(client, gate.namespace, "a"), **wanted))
+        written = read_gate(client, gate.namespace, "a")
     assert {name: getattr(written, name) for name in wanted} == wanted
     assert matches_stored_status(written)
 
