@@ -12,6 +12,7 @@ The reader then returns the reason instead of raising, and the pool's state coun
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 
 from guards.kube.access import ANY_LABELS, EVENT, READ_VERBS, Kind, infrastructure_kind, not_infrastructure_reason
 from guards.kube.capi import rows
@@ -105,7 +106,8 @@ class ControlPlaneReader:
                 raise
             return None  # the Role was exported for another provider, which the snapshot reports
         version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
-        return rows.parse_control_plane(control_plane, version)
+        parse = partial(rows.parse_control_plane, control_plane, version)
+        return self.cache.parse_if_changed(adapter.kind, control_plane, parse)
 
 
 def read_machine_events(

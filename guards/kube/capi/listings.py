@@ -37,6 +37,7 @@ class ObjectCache:
         self._cache: dict[Kind, Any] = {}
         self._rows_by_revision: dict[Kind, dict[_Revision, Any]] = {}
         """The rows of each kind's latest list. They outlast `invalidate`, so that the next list can reuse them."""
+        self._last_parsed: dict[Kind, tuple[object, Any]] = {}
 
     @property
     def cached_kinds(self) -> frozenset[Kind]:
@@ -57,6 +58,14 @@ class ObjectCache:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
         return _parse_object(parse, item, read_api_version(item, kind))
+
+    def parse_if_changed(self, kind: Kind, item: Object, parse: Callable[[], T]) -> T:
+        """Return `parse()`, or its last result for this kind if `item` is the same as it was then."""
+        state = (_revision_of(item), item)
+        if kind not in self._last_parsed or self._last_parsed[kind][0] != state:
+            self._last_parsed[kind] = (state, parse())
+        row: T = self._last_parsed[kind][1]
+        return row
 
     def list_all(self, kind: Kind, parse: ObjectParser[T], labels: str | None = None) -> list[T]:
         """Return the rows of a kind, listing them if they are not cached. `labels` defaults to the Cluster's."""
@@ -82,12 +91,12 @@ class ObjectCache:
         `parse` returns a (key, value) pair. `needed` maps each object's name to its key in the returned dict.
         """
         rows = self.list_all(kind, parse)
-        known = {key for key, _ in rows}
-        unlisted_names = sorted(name for name, key in needed.items() if key not in known)
+        listed = dict(rows)
+        unlisted_names = sorted(name for name, key in needed.items() if key not in listed)
         for name in unlisted_names:
             with suppress(NotFound):
                 rows.append(self.fetch_one(kind, name, parse))  # `rows` is the cached list, so this is cached too
-        return dict(rows)
+        return dict(rows) if unlisted_names else listed
 
     def _list(self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""

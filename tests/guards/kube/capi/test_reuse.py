@@ -51,3 +51,12 @@ def test_next_poll_sees_a_changed_and_a_deleted_rollout_permit() -> None:
     deleted = observer.poll().gate
     assert deleted is not None
     assert deleted.not_found_message
+
+
+def test_next_poll_sees_a_changed_control_plane() -> None:
+    prepared = prepare_scenario("converged", 0, "v1beta2", {})
+    world = prepared.simulation
+    observer = Observer(world, world, prepared.parameters)
+    assert observer.poll().pools[0].replicas == observer.poll().pools[0].replicas == 3
+    world.change_pool_spec(world.control_plane.name, replicas=5)
+    assert observer.poll().pools[0].replicas == 5
