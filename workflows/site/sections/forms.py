@@ -1,7 +1,12 @@
 """Value patterns for the config file, their descriptions for error messages, and the base class of its sections."""
 
+import ast
+import inspect
 import re
+import sys
 from collections.abc import Iterable, Sequence
+from functools import cache
+from itertools import pairwise
 from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 
 from pydantic import (
@@ -140,7 +145,6 @@ class ConfigSection(BaseModel):
         alias_generator=to_camel,
         populate_by_name=True,
         defer_build=True,  # only `Site` needs a validator, and not every command
-        use_attribute_docstrings=True,  # editors show them as descriptions
     )
 
     @model_validator(mode="before")
@@ -152,10 +156,38 @@ class ConfigSection(BaseModel):
 
     @classmethod
     def __get_pydantic_json_schema__(cls, core_schema: Any, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        """Allow the extension keys in the JSON schema too, with any value."""
+        """Allow the extension keys in the JSON schema too, with any value, and describe each key for editors."""
         schema = handler(core_schema)
-        handler.resolve_ref_schema(schema)["patternProperties"] = {f"^{_EXTENSION_PREFIX}": {}}
+        definition = handler.resolve_ref_schema(schema)
+        definition["patternProperties"] = {f"^{_EXTENSION_PREFIX}": {}}
+        # pydantic's `use_attribute_docstrings` would read the source at import, and so delay every command.
+        for name, text in _field_docstrings(cls).items():
+            for key in definition["properties"].keys() & {name, cls.model_fields[name].alias}:
+                definition["properties"][key]["description"] = text
         return schema
+
+
+def _field_docstrings(section: type[BaseModel]) -> dict[str, str]:
+    """Return the docstring of each field that has one, including inherited fields."""
+    docstrings: dict[str, str] = {}
+    for base in reversed(section.__mro__):
+        if base.__module__.startswith("workflows."):  # a program's own subclass may have no source
+            docstrings |= _attribute_docstrings(base.__module__)[base.__name__]
+    return {name: text for name, text in docstrings.items() if name in section.model_fields}
+
+
+@cache
+def _attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
+    """Return the docstrings of the attributes of a module's classes, by class and attribute."""
+    docstrings: dict[str, dict[str, str]] = {}
+    for node in ast.parse(inspect.getsource(sys.modules[module])).body:
+        if isinstance(node, ast.ClassDef):
+            docstrings[node.name] = {}
+            for pair in pairwise(node.body):
+                match pair:
+                    case ast.AnnAssign(ast.Name(name)), ast.Expr(ast.Constant(str(text))):
+                        docstrings[node.name][name] = inspect.cleandoc(text)
+    return docstrings
 
 
 def make_validation_error(path: KeyPath, text: str, value: object = None) -> InitErrorDetails:
