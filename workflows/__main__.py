@@ -1,6 +1,5 @@
 """The CLI's entry point: `capi-rollout COMMAND`, or `python -m workflows COMMAND` in a clone."""
 
-import atexit
 import gc
 import sys
 
@@ -10,10 +9,12 @@ from workflows.terminal import streams
 
 def main() -> None:
     """Run the CLI. A full disk, a closed pipe, a bad path or Ctrl-C ends it without a traceback."""
-    atexit.register(gc.freeze)  # the interpreter's last collections then have nothing to search
     try:
         with rare_garbage_collection(), streams.detect_write_errors():
-            _run_app()
+            try:
+                _run_app()
+            finally:
+                gc.freeze()  # the process ends, and its last collections then have nothing to search
     except KeyboardInterrupt:  # during startup; later, each command handles Ctrl-C itself
         sys.exit(130)
     except streams.OutputWriteError as error:
