@@ -132,6 +132,16 @@ _EXTENSION_PREFIX = "x-"
 """Prefix of keys that are ignored, as in Compose files: a place for YAML anchors."""
 
 
+class _DeferredSignature:
+    """Stands in for a model's signature, which pydantic sets only when it builds the model."""
+
+    def __get__(self, instance: object, model: type[BaseModel]) -> inspect.Signature:
+        if instance is not None:
+            raise AttributeError("__signature__")
+        model.model_rebuild(force=True)  # replaces this object
+        return model.__signature__
+
+
 class ConfigSection(BaseModel):
     """Base class of the config file's mappings.
 
@@ -146,6 +156,13 @@ class ConfigSection(BaseModel):
         populate_by_name=True,
         defer_build=True,  # only `Site` needs a validator, and not every command
     )
+
+    @classmethod
+    def __pydantic_init_subclass__(cls, **options: Any) -> None:
+        """Let `help` and `inspect.signature` show the keys of a section that is not built yet."""
+        super().__pydantic_init_subclass__(**options)
+        if not cls.__pydantic_complete__:
+            cls.__signature__ = _DeferredSignature()  # type: ignore[assignment]
 
     @model_validator(mode="before")
     @classmethod
