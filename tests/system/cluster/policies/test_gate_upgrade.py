@@ -89,7 +89,7 @@ def test_check_of_the_installed_gate_reports_a_crd_or_admission_policy_from_an_e
 ) -> None:
     installation.use(crd, policy)
     problem = installation.probe() or ""
-    assert [word for word in ("earlier release", CRD_FILE, POLICY_FILE) if word not in problem] == [], problem
+    assert [word for word in ("earlier release", "capi-rollout install") if word not in problem] == [], problem
     installation.use("new", "new")
     assert installation.probe() is None
 
