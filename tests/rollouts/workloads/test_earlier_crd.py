@@ -10,7 +10,7 @@ from tests.support.workloads import WithWorkloads
 def test_run_is_refused_if_the_crd_cannot_store_the_baseline_of_the_cluster(monkeypatch):
     monkeypatch.setattr(permits, "STATUS_FIELDS", permits.STATUS_FIELDS - {"workloads"})
     lab = WithWorkloads("w")
-    assert "apply gate-crd.yaml" in lab.run(60).sentence
+    assert "capi-rollout install" in lab.run(60).sentence
     assert lab.removed == []
 
 
