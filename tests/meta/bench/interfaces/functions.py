@@ -26,7 +26,7 @@ class Inputs:
         self.installed = workflows.Site.load("installed/rollout.yaml")
         self.fleet = workflows.Site.load("fleet/rollout.yaml")
         self.member = self.fleet.clusters[-1].name
-        self.cluster = guards.Cluster.connect(CLUSTER)
+        self.cluster = guards.Cluster.connect(f"default/{CLUSTER}")
         ceph = {"apiVersion": "ceph.rook.io/v1", "kind": "CephCluster", "status": {"phase": "Ready"}}
         self.ceph = [ceph | {"metadata": {"name": self.fleet.clusters[-1].checks[0].objects.name}}]
 
