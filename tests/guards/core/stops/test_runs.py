@@ -35,6 +35,11 @@ def test_a_persons_run_is_refused_unless_it_was_created_after_the_stop(seconds, 
     assert bool(why_stop_refuses_person(with_stop(recorded(), NOON), run, None)) is is_refused
 
 
+def test_the_rule_for_a_persons_run_leaves_a_triggered_one_alone():
+    run = replace(recorded(None, Origin.TRIGGER).request.submission, created_at=after(-1))
+    assert not why_stop_refuses_person(with_stop(recorded(), NOON), run, None)
+
+
 def test_an_earlier_submitter_counts_only_while_the_stop_stands():
     record = with_stop(recorded(), NOON)
     assert submitter_predates_stop(record, after(-1))

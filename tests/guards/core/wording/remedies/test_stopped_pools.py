@@ -68,6 +68,7 @@ def test_remedy_that_only_starts_an_ordinary_run_is_left_out():
     [
         (RUN, ["cp", "w"]),
         (new_run_remedy(commands.submit(STOPPED, scope=WORKERS)), ["w"]),
+        (new_run_remedy(replace(RUN.run, pools=("w",))), ["w"]),
         (REPAIR, []),
         (continue_remedy(RUN.run), []),
     ],
