@@ -6,7 +6,7 @@ The versions are judged here at every poll. The other outcomes come from the lat
 from collections.abc import Iterator
 
 from guards.core.gate.machines.named import precondition_view
-from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.preconditions.findings import outcome_to_finding
 from guards.core.gate.preconditions.probe_rules import unevaluated_outcome
 from guards.core.gate.preconditions.versions import version_outcomes
@@ -28,7 +28,7 @@ def pools_to_replace(snapshot: Snapshot) -> list[Pool]:
 def _is_outdated(snapshot: Snapshot, pool: Pool) -> bool:
     if any(machine_set.is_outdated and machine_set.replicas for machine_set in pool.machine_sets):
         return True
-    return any(machine.outdated_reasons for machine in exclude_deleting(snapshot.machines_in_pool(pool)))
+    return bool(outdated_machines_in(snapshot, pool))
 
 
 def precondition_outcomes(poll: Poll) -> tuple[PreconditionOutcome, ...]:
