@@ -17,8 +17,6 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import NamedTuple
 
-from pydantic import TypeAdapter
-
 from guards.core.rounds import HookRun
 from guards.kube.argo.nodes import (
     FAILED_PHASES,
@@ -45,6 +43,7 @@ from guards.shared.messages.log_tail import flatten_hook_message
 from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal
 from guards.shared.messages.remedies import Remedy
 from guards.shared.messages.text import printable
+from guards.shared.stored import type_adapter
 
 PHASES_BY_TEMPLATE = {phase.template: phase for phase in Phase}
 
@@ -129,7 +128,7 @@ def parse_refusal(text: str) -> Refusal | None:
     A user's hook may have an unrelated output that is also named `refusal`.
     """
     try:
-        return TypeAdapter(Refusal).validate_python(migrate_remedies(json.loads(text))) if text else None
+        return type_adapter(Refusal).validate_python(migrate_remedies(json.loads(text))) if text else None
     except (ValueError, RecursionError):
         return None
 

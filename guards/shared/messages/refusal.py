@@ -7,9 +7,8 @@ parameter.
 
 from dataclasses import dataclass
 
-from pydantic import TypeAdapter
-
 from guards.shared.messages.remedies import Remedy
+from guards.shared.stored import type_adapter
 
 REFUSAL_OUTPUT = "refusal"
 
@@ -23,4 +22,4 @@ class Refusal:
 
 
 def encode_refusal(refusal: Refusal) -> str:
-    return TypeAdapter(Refusal).dump_json(refusal).decode()
+    return type_adapter(Refusal).dump_json(refusal).decode()
