@@ -329,11 +329,7 @@ class Parameters(BaseModel):
         With both `--replace` and `--repair` it is REPLACE, and the preflight refuses it. A rule that must also apply to
         such a run as a repair tests `repair`.
         """
-        if self.replace_machine:
-            return RunKind.REPLACE
-        if self.repair:
-            return RunKind.REPAIR
-        return RunKind.RETRY if self.repair_machines else RunKind.ORDINARY
+        return RunKind.of(replaced_machine=self.replace_machine, repair=self.repair, machines=self.repair_machines)
 
     @property
     def acknowledges(self) -> bool:

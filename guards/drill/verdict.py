@@ -43,6 +43,7 @@ from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.messages.log_tail import flatten_hook_message
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy, suggest_rerun
 from guards.shared.messages.text import printable
+from guards.shared.parameter_specs import split_names
 from guards.shared.runs import RunKind
 from guards.subcommand_parameters import VerdictParameters
 
@@ -321,19 +322,21 @@ def _is_sidecar_trial(parameters: VerdictParameters) -> bool:
 
 
 def _repeat_run(workflow: Object, plain: AdvisedRun) -> AdvisedRun:
-    """Return `plain` with the arguments of this Workflow."""
+    """Return `plain` with the arguments of this Workflow. They may be invalid, because a trial precedes preflight."""
     entries = get_list(workflow, "spec", "arguments", "parameters")
     arguments = {get_str(entry, "name"): get_str(entry, "value") for entry in entries}
 
-    if machine := arguments.get("replaceMachine"):  # any other run would roll out a pending commit
-        return replace(plain, kind=RunKind.REPLACE, replaced_machine=machine)
-    pools = tuple(arguments.get("pools", "").replace(",", " ").split())
-    machines = tuple(arguments.get("repairMachines", "").replace(",", " ").split())
+    replaced_machine = arguments.get("replaceMachine", "")
+    machines = split_names(arguments.get("repairMachines", ""))
+    kind = RunKind.of(replaced_machine=replaced_machine, repair=arguments.get("repair") == "true", machines=machines)
+    if kind is RunKind.REPLACE:  # any other run would roll out a pending commit
+        return replace(plain, kind=kind, replaced_machine=replaced_machine)
+
+    pools = split_names(arguments.get("pools", ""))
     scope = arguments.get("scope", "")
-    kind = RunKind.RETRY if machines else RunKind.ORDINARY
     return replace(
         plain,
-        kind=RunKind.REPAIR if arguments.get("repair") == "true" else kind,
+        kind=kind,
         scope=scope if scope in SCOPES and not pools else "",
         pools=pools,
         machines=machines,

@@ -125,12 +125,14 @@ def _split_optional_names(value: object) -> object:
     return _split_names(value)
 
 
-def _split_typed_names(value: object) -> object:
+def split_names(text: str) -> tuple[str, ...]:
     """Split a list that a person may have typed into the Argo UI, with spaces or a trailing comma."""
-    if not isinstance(value, str):
-        return value
-    names = value.replace(",", " ").split()
+    names = text.replace(",", " ").split()
     return tuple(dict.fromkeys(names))  # without duplicates, in order
+
+
+def _split_typed_names(value: object) -> object:
+    return split_names(value) if isinstance(value, str) else value
 
 
 def parsed_by(parse: Callable[[str], object]) -> GetPydanticSchema:

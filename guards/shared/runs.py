@@ -1,4 +1,4 @@
-"""The kinds of run. `Parameters.kind` derives a run's kind from its parameters."""
+"""The kinds of run."""
 
 from enum import StrEnum
 
@@ -14,6 +14,15 @@ class RunKind(StrEnum):
     """`--repair`, with or without `--machine`: it removes only unavailable machines."""
     REPLACE = "replace"
     """`--replace`, with or without `--machine`: it replaces one named machine, and no other."""
+
+    @classmethod
+    def of(cls, *, replaced_machine: str, repair: bool, machines: tuple[str, ...]) -> "RunKind":
+        """Return the kind of a run with these values of `--replace`, `--repair` and `--machine`."""
+        if replaced_machine:
+            return cls.REPLACE
+        if repair:
+            return cls.REPAIR
+        return cls.RETRY if machines else cls.ORDINARY
 
     @property
     def rolls_out(self) -> bool:
