@@ -11,12 +11,12 @@ from typing import TypeVar
 
 from guards.checks.outcome import MissingKubeconfig, UnusableCredential
 from guards.checks.session import WorkloadCluster
+from guards.core.wording.commands import connect_cluster_remedy
 from guards.kube.api.client import Client
 from guards.kube.api.transport import TIMEOUT_FAILURE, ConnectionFailed
 from guards.kube.errors import KubeError
 from guards.probes.context import ProbeContext
-from guards.shared.messages.cli_hints import cli_hint
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, safe_remedy
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 
 T = TypeVar("T")
@@ -62,6 +62,4 @@ def failed_read_remedies(context: ProbeContext, failure: FailedRead) -> tuple[Re
     """Return the remedies for a failed read: look for overload after a timeout, and otherwise renew the access."""
     if failure.is_timeout:
         return timeout_remedies(failure)
-    text = "connect the cluster" if failure.lacks_kubeconfig else "if access is missing, connect the cluster"
-    command = cli_hint("connect", context.snapshot.cluster.name, context.namespace)
-    return (Remedy(text, command, Risk.NOTHING, purpose=Purpose.CONNECT),)
+    return (connect_cluster_remedy(context.snapshot, context.parameters, lacks_kubeconfig=failure.lacks_kubeconfig),)

@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Iterable
 from dataclasses import replace
 
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Parameters, Scope
@@ -49,8 +49,12 @@ A Flux sync removes fields whose field manager is named kubectl*.
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:
     """Return a command line of this project's CLI for the polled Cluster."""
-    cluster, namespace_flag = poll.snapshot.cluster, runs_namespace_flag(poll.parameters.workflow_namespace)
-    return cli_hint(verb, cluster.name, cluster.namespace, flags, namespace_flag)
+    return _cli(poll.snapshot, poll.parameters, verb, flags)
+
+
+def _cli(snapshot: Snapshot, parameters: Parameters, verb: str, flags: str = "") -> str:
+    namespace_flag = runs_namespace_flag(parameters.workflow_namespace)
+    return cli_hint(verb, snapshot.cluster.name, snapshot.cluster.namespace, flags, namespace_flag)
 
 
 def stop_step(poll: Poll, text: str = "stop the run") -> Step:
@@ -204,9 +208,10 @@ def explain_remedy(poll: Poll) -> Remedy:
     return Remedy("see the current state and remedies", cli(poll, "explain"), Risk.NOTHING, purpose=Purpose.EXPLAIN)
 
 
-def connect_cluster_remedy(poll: Poll) -> Remedy:
+def connect_cluster_remedy(snapshot: Snapshot, parameters: Parameters, *, lacks_kubeconfig: bool = False) -> Remedy:
     """Return the remedy for a workload cluster that the run cannot read."""
-    return safe_remedy("if access is missing, connect the cluster", cli(poll, "connect"))
+    text = "connect the cluster" if lacks_kubeconfig else "if access is missing, connect the cluster"
+    return Remedy(text, _cli(snapshot, parameters, "connect"), Risk.NOTHING, purpose=Purpose.CONNECT)
 
 
 def find_cause_remedy(command: str) -> Remedy:

@@ -44,7 +44,7 @@ class Purpose(StrEnum):
     EXPLAIN = "explain"
     """Suggests running `capi-rollout explain`. The output of that command omits such remedies."""
     CONNECT = "connect"
-    """Gives a probe its access to the workload cluster."""
+    """Gives a run its access to the workload cluster."""
     BRAKE = "brake"
     """Stops further removals, which is safe even while etcd has no quorum."""
     RUN = "run"
