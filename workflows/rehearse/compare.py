@@ -9,7 +9,6 @@ from guards.parameters import Scope
 from workflows.rehearse.play import PreparedRun, perform
 from workflows.rehearse.rehearsal import READY, WHOLE_CLUSTER, Frame, FrameRecorder, Rehearsal, peak_unavailable
 from workflows.rehearse.show import MAX_WIDTH, format_seconds
-from workflows.terminal import program
 
 _UP_SYMBOL = "·"
 _DOWN_SYMBOL = "█"
@@ -92,7 +91,7 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
             text = f"{mode} the gate, the run failed: {side.rehearsal.reason}"
             yield from wrap(text, MAX_WIDTH, subsequent_indent="  ")
     yield ""
-    yield f"Full log: {program.invoked_name()} rehearse {enforce.rehearsal.arguments_with_seed} --log"
+    yield f"Full log: {enforce.rehearsal.invocation.command(enforce.rehearsal.seed)} --log"
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:

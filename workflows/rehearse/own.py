@@ -26,12 +26,12 @@ from guards.simulator.simulation import Simulation
 from guards.simulator.state import KUBEADM, SIDEROLABS
 from guards.simulator.world import START_TIME
 from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool
+from workflows.rehearse.invocation import Invocation, format_flags
 from workflows.rehearse.play import (
     EXAMPLE_PARAMETERS,
     PreparedRun,
     apply_sync_period,
     build_run_parameters,
-    format_flags,
     may_remediate,
     omit_unsimulated,
     prepare_scenario,
@@ -68,12 +68,11 @@ def prepare_example(name: str, settings: Settings) -> PreparedRun:
     cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane, "enforce": not fault.needs_watch_mode})
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
-    arguments = " ".join((name, *format_flags(settings.parameter_overrides)))
     simulation, parameters = _build_simulation(cluster, [_FaultInjection(fault, pool)], [pool], settings)
     return PreparedRun(
         name=fault.name,
         summary=fault.description,
-        cli_arguments=arguments,
+        invocation=Invocation((name,), settings.parameter_overrides),
         seed=settings.seed,
         simulation=simulation,
         parameters=parameters,
@@ -97,13 +96,12 @@ def commit_play(
     if only:
         arguments.append(f"--only {only}")
     arguments += [f"--fault {fault}" for fault in faults]
-    arguments += format_flags(settings.parameter_overrides)
 
     simulation, parameters = _build_simulation(blueprint, injections, pools, settings)
     return PreparedRun(
         name=blueprint.cluster,
         summary=summary,
-        cli_arguments=" ".join(arguments),
+        invocation=Invocation(tuple(arguments), settings.parameter_overrides),
         seed=settings.seed,
         simulation=simulation,
         parameters=parameters,

@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
 
-from guards.parameters import KNOBS, SCOPES, Parameters
+from guards.parameters import SCOPES, Parameters
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
+from workflows.rehearse.invocation import Invocation
 from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst, peak_unavailable
 from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check, simulated_preconditions
 from workflows.rehearse.workflow import SimulatedWorkflow
@@ -33,7 +34,7 @@ EXAMPLE_PARAMETERS = {"syncPeriod": "1m"}
 class PreparedRun:
     name: str
     summary: str
-    cli_arguments: str  # those of `rehearse` that reproduce this run, without the seed
+    invocation: Invocation
     seed: int
     simulation: Simulation
     parameters: Parameters
@@ -56,7 +57,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
     return Rehearsal(
         scenario=prepared.name,
         summary=prepared.summary,
-        arguments=prepared.cli_arguments,
+        invocation=prepared.invocation,
         seed=prepared.seed,
         api=simulation.capi_version,
         enforce=prepared.parameters.enforce,
@@ -98,11 +99,10 @@ def prepare_scenario(name: str, seed: int, api: str, overrides: Mapping[str, str
     if simulation.volume and parameters.enforce:
         parameters = parameters.model_copy(update={"checks": (_STORAGE_CHECK,)})
 
-    arguments = " ".join((name, *format_flags(overrides)))
     return PreparedRun(
         name=name,
         summary=scenario.summary,
-        cli_arguments=arguments,
+        invocation=Invocation((name,), overrides),
         seed=seed,
         simulation=simulation,
         parameters=parameters,
@@ -135,22 +135,6 @@ def apply_sync_period(simulation: Simulation, parameters: Parameters) -> None:
 def may_remediate(parameters: Parameters) -> bool:
     """Return whether the run may reboot and delete machines."""
     return parameters.max_remediations > 0
-
-
-def format_flags(values: Mapping[str, str]) -> list[str]:
-    """Return the run parameters as command-line flags."""
-    arguments = []
-    for parameter in KNOBS:
-        if parameter.name not in values:
-            continue
-        value = values[parameter.name]
-        flag_by_boolean = {"true": parameter.flag, "false": f"--no-{parameter.flag.removeprefix('--')}"}
-        is_boolean = parameter.default in flag_by_boolean
-        if is_boolean:
-            arguments.append(flag_by_boolean[value])
-        else:
-            arguments.append(f"{parameter.flag} {value}")
-    return arguments
 
 
 def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:

@@ -18,6 +18,7 @@ from guards.core.history import Event, ReplacementChanged
 from guards.simulator.conditions import WAITING_FOR_HOOK
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
+from workflows.rehearse.invocation import Invocation
 
 READY = "Ready"
 EMPTY = "empty"
@@ -125,19 +126,11 @@ class Rehearsal(_Model):
     worst: dict[str, Worst]
     copies: Copies | None = None
     lines: list[Line]
-    arguments: str = Field(exclude=True)
-    """The `rehearse` arguments that reproduce this run, without the seed."""
+    invocation: Invocation = Field(exclude=True)
     frames: tuple[Frame, ...] = Field(exclude=True)
     """The state of all servers at each change, for the table and chart views."""
     sync_period: timedelta = Field(default=timedelta(0), exclude=True)
     """That of the simulated controllers, or 0 if it is unknown."""
-
-    @property
-    def arguments_with_seed(self) -> str:
-        """The `rehearse` arguments that reproduce this run, including the seed."""
-        if not self.seed:
-            return self.arguments
-        return f"{self.arguments} --seed {self.seed}"
 
 
 class _MachineState(NamedTuple):

@@ -88,7 +88,7 @@ def _format_footer(rehearsal: Rehearsal) -> str:
     minutes = rehearsal.simulated_seconds // 60
     return (
         f"exit {rehearsal.exit} after {minutes} simulated minutes; at most: {'; '.join(peaks)}\n"
-        f"again: {program.invoked_name()} rehearse {rehearsal.arguments} --seed {rehearsal.seed}\n"
+        f"again: {program.invoked_name()} rehearse {rehearsal.invocation} --seed {rehearsal.seed}\n"
     )
 
 
@@ -251,12 +251,11 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
         copies_style = "bold" if rehearsal.copies.fewest else "bold red"
         yield f"  Fewest copies of the data: {rehearsal.copies}", copies_style
 
-    command = f"{program.invoked_name()} rehearse {rehearsal.arguments_with_seed}"
     most_down, _ = peak_unavailable(rehearsal.frames)
     if rehearsal.exit == 0 and most_down > 1 and not rehearsal.enforce:
         yield f"⚠ Nothing kept {most_down} machines from being down together.", "bold yellow"
-        yield f"  With the gate: {command.replace(' --no-enforce', '')} --enforce", "yellow"
-    yield f"  Full log: {command} --log", "dim"
+        yield f"  With the gate: {rehearsal.invocation.with_gate().command(rehearsal.seed)}", "yellow"
+    yield f"  Full log: {rehearsal.invocation.command(rehearsal.seed)} --log", "dim"
 
 
 def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
