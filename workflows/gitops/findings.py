@@ -32,6 +32,8 @@ class VerifyFinding:
     missing_kind: str = field(default="", compare=False)  # the kind of the object that a dangling reference names
     unchecked_object: str = field(default="", compare=False)
     """The target of a reference, if the finding only says that it may be applied from elsewhere."""
+    object_kind: str = field(default="", compare=False)  # this and the name are set if the subject is an object
+    object_name: str = field(default="", compare=False)
 
     @property
     def message(self) -> str:
@@ -43,7 +45,8 @@ class VerifyFinding:
 
 def make_error(rule: str, subject: Object | str, place: SourceLocation, text: str, *, next: str = "") -> VerifyFinding:
     """Return an error. `next` is the command suggested to the user; by default it opens the file at the line."""
-    return VerifyFinding(rule, Severity.ERROR, place, str(subject), text, next or edit_command(place))
+    error = VerifyFinding(rule, Severity.ERROR, place, str(subject), text, next or edit_command(place))
+    return error if isinstance(subject, str) else replace(error, object_kind=subject.kind, object_name=subject.name)
 
 
 def edit_command(place: SourceLocation) -> str:

@@ -19,7 +19,7 @@ from workflows.gitops.changes.standalone_machines import MACHINE_KIND, MIN_ETCD_
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices import protection
 from workflows.gitops.notices.deleted_pools import deleted_pool_notices, emptied_pool_notices
-from workflows.gitops.notices.rolling import STRATEGY_RULE_IDS, object_name_of
+from workflows.gitops.notices.rolling import STRATEGY_RULE_IDS
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
@@ -78,8 +78,8 @@ def _adjust_severity(finding: VerifyFinding, postponed_pools: set[str], *, all_g
         return replace(finding, severity=Severity.WARNING)
 
     is_strategy_error = finding.severity is Severity.ERROR and finding.rule in STRATEGY_RULE_IDS
-    is_deployment = finding.subject.startswith(MACHINE_DEPLOYMENT.name)
-    if is_strategy_error and is_deployment and object_name_of(finding) in postponed_pools:
+    is_deployment = finding.object_kind == MACHINE_DEPLOYMENT.name
+    if is_strategy_error and is_deployment and finding.object_name in postponed_pools:
         text = f"{finding.description}; a run rolls out the other pools, then fails"
         return replace(finding, severity=Severity.WARNING, description=text)
     return finding

@@ -4,7 +4,6 @@ Suppose that a commit upgrades the control plane, and an untouched worker pool h
 reports that pool, but it is no obstacle to this rollout, so the finding is marked as not relevant.
 """
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
@@ -61,7 +60,7 @@ def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChan
 
         for rule in rules:
             for finding in rule(cluster_tree):
-                is_rolling_pool = object_name_of(finding) in rolling_pools
+                is_rolling_pool = finding.object_name in rolling_pools
                 is_unused_strategy = finding.rule in STRATEGY_RULE_IDS and not is_rolling_pool
                 is_idle = finding.subject in idle_objects and rule is not sync_order.check_sync_deadlock
                 # Sync waves matter only to a run.
@@ -96,11 +95,6 @@ def _idle_objects(cluster_tree: Tree, rolling_pools: Collection[str]) -> set[str
         else:
             idle_objects |= names
     return idle_objects - needed_objects
-
-
-def object_name_of(finding: VerifyFinding) -> str:
-    """Return the name of the finding's object: `workers` for `MachineDeployment default/workers`."""
-    return re.split("[ /]", finding.subject)[-1]
 
 
 def _changes_minor_version(change: PoolChange) -> bool:
