@@ -144,16 +144,18 @@ def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | N
         # Name the context that the operator has agreed to, because the kubeconfig's current context may have changed.
         connection_flags += ["--context", client.connection.context]
     apply = [*connection_flags, "apply", "-f", "-"]
-    if gate := _select_gate(manifests):
+    gate, others = _split_off_gate(manifests)
+    if gate:
         _run_kubectl(apply, gate)
-    _run_kubectl(apply, manifests)
+    _run_kubectl(apply, others)
 
 
-def _select_gate(manifests: str) -> str:
-    """Return the gate's documents in kustomize's output, with each object before those that refer to it."""
+def _split_off_gate(manifests: str) -> tuple[str, str]:
+    """Split kustomize's output into the gate, with each object before those that refer to it, and the rest."""
     documents = re.split(r"(?m)^---\n", manifests)
     gate = [document for kind in _GATE_KINDS for document in documents if f"kind: {kind.name}" in document.split("\n")]
-    return "---\n".join(gate)
+    others = [document for document in documents if document not in gate]
+    return "---\n".join(gate), "---\n".join(others)
 
 
 def _run_kubectl(arguments: list[str], stdin: str = "") -> str:

@@ -159,4 +159,5 @@ def test_nothing_that_starts_a_run_is_applied_before_the_gate(run, install, clus
         "CRD", "RolloutPermit", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
     ]  # fmt: skip
     assert [{"Sensor", "CronWorkflow"} <= set(kinds) for kinds in others] == ([] if fails else [True])
+    assert all(set(gate).isdisjoint(kinds) for kinds in others), "the gate is applied only once"
     assert not [request for request in cluster.seen if request.startswith("POST") and "/workflows" in request]
