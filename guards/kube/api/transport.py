@@ -1,7 +1,7 @@
 """One HTTP exchange with the API server, limited in time and size.
 
-There are no retries or redirects here. Read timeouts do not limit a server that sends one byte at a time, so a timer
-aborts the request at its deadline.
+There are no retries or redirects here. Read timeouts do not limit a server that sends one byte at a time, so an
+alarm aborts the request at its deadline.
 
 A request that is sending or reading wakes up when another thread shuts its socket down. A DNS lookup cannot be
 interrupted, so connecting takes place in a helper thread, which an aborted request abandons.
@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from urllib3 import BaseHTTPResponse, Timeout
 from urllib3.exceptions import HTTPError
 
+from guards.kube.api.alarm import Alarm
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.sockets import create_pool_manager
 from guards.kube.errors import KubeError, Unreachable
@@ -95,6 +96,7 @@ class Transport:
         self.endpoint = endpoint
         self._limits = limits
         self._aborter = _RequestAborter()
+        self._alarm = Alarm(self._aborter.abort)
         self._pools = create_pool_manager(endpoint, on_open=self._aborter.track_socket, dial=self._aborter.dial)
         weakref.finalize(self, self._aborter.release_socket)  # if `close` is never called; urllib3 does the same
 
@@ -116,6 +118,7 @@ class Transport:
 
     def close(self) -> None:
         """Close all connections, aborting a request that another thread is waiting for."""
+        self._alarm.close()  # first, so that a request which loses its alarm is aborted
         self._aborter.abort()
         self._pools.clear()
         self._aborter.release_socket()
@@ -123,7 +126,8 @@ class Transport:
     @contextmanager
     def _exchange(self, request: _Request, read_seconds: float, total_seconds: float) -> Iterator[BaseHTTPResponse]:
         """Send a request and yield its response, then clean up. Raise ConnectionFailed for any network error."""
-        timer = self._aborter.start_timer(total_seconds)
+        self._aborter.is_aborted = False
+        self._alarm.set(total_seconds)
         response: BaseHTTPResponse | None = None
         try:
             connect_seconds = min(self._limits.connect_seconds, total_seconds)
@@ -134,7 +138,7 @@ class Transport:
                 kind, detail = _describe_root_cause(error)
                 raise ConnectionFailed(f"{kind}: {detail}{self._proxy_suffix()}", kind) from error
         finally:
-            timer.cancel()
+            self._alarm.clear()
             self._release(response)
 
         if self._aborter.is_aborted:
@@ -201,14 +205,6 @@ class _RequestAborter:
         self._duplicate_socket: socket.socket | None = None
         """A second file descriptor for the current connection, through which another thread can shut it down."""
         self.is_aborted = False
-
-    def start_timer(self, seconds: float) -> threading.Timer:
-        """Begin a request, which is aborted after `seconds` unless the returned timer is cancelled."""
-        self.is_aborted = False
-        timer = threading.Timer(seconds, self.abort)
-        timer.daemon = True
-        timer.start()
-        return timer
 
     def dial(self, connect: Callable[[], socket.socket]) -> socket.socket:
         """Resolve the host name and connect in another thread. Raise TimeoutError if the request is aborted first."""

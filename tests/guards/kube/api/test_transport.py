@@ -92,6 +92,27 @@ def test_slowly_trickling_response_fails_at_deadline(transport: Transport, serve
     assert server.hung_up.wait(20)
 
 
+@pytest.mark.thorough
+def test_deadline_holds_after_a_request_with_a_later_one(transport: Transport, server: Faulty) -> None:
+    server.script = [reply(200, b""), server.endlessly(b" ", first=b"HTTP/1.1 200 OK\r\nX-A: ", pause=0.01)]
+    send(transport, seconds=600)
+    with pytest.raises(ConnectionFailed, match=r"^no complete response within 0s$|timed out"):
+        send(transport, seconds=0.1)
+
+
+def test_requests_share_one_timer_which_ends_with_the_transport(transport: Transport, server: Faulty) -> None:
+    server.script = [reply(200, b"")] * 3
+    earlier_threads = set(threading.enumerate())
+    timers = []
+    for _ in range(3):
+        send(transport, seconds=600)
+        timers += [each for each in set(threading.enumerate()) - earlier_threads if isinstance(each, threading.Timer)]
+    assert timers == [timers[0]] * 3
+    transport.close()
+    timers[0].join(20)
+    assert not timers[0].is_alive()
+
+
 def handshake() -> ssl.SSLError:
     error = ssl.SSLError(1, "[SSL: WRONG_VERSION_NUMBER] wrong version number (_ssl.c:1000)")
     error.reason = "WRONG_VERSION_NUMBER"
