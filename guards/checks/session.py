@@ -145,9 +145,10 @@ def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
 def _current_context(content: bytes, origin: str) -> tuple[Object, Object]:
     """Return the cluster and the user of a kubeconfig's current context."""
     document = None
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
     # The parser's error is dropped, because it quotes the faulty line, which may contain a token.
     with suppress(yaml.YAMLError, ValueError, RecursionError):
-        document = yaml.safe_load(content)
+        document = yaml.load(content, loader)  # noqa: S506 - a SafeLoader
     if not isinstance(document, dict):
         raise UnusableCredential(f"{origin} is not a kubeconfig")
 

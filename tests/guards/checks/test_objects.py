@@ -5,9 +5,11 @@ from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+import yaml
 
 from guards.checks.credentials import mounted_secret_reader
 from guards.checks.outcome import CheckState
+from guards.checks.session import embedded_certificates
 from guards.shared.check_specs import ObjectCheck
 from tests.support.api.faulty import Faulty, failure, reply, reset
 from tests.support.checks.sources import KEY, KUBECONFIGS, TOKEN, Source, b64, listing, volume, volumes
@@ -158,7 +160,16 @@ def test_check_fails_if_its_kubeconfig_is_incomplete_insecure_or_uses_plugins_or
     assert named in outcome.message
 
 
-@pytest.mark.parametrize("content", [b"", b"[]", b"users: 1", f"token: {TOKEN}: [".encode(), b"\xff"])
+@pytest.mark.skipif(not yaml.__with_libyaml__, reason="PyYAML was built without libyaml")
+def test_kubeconfig_is_parsed_by_libyaml(source: Source, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(yaml.scanner.Scanner, "check_token")
+    assert embedded_certificates(source.kubeconfig({"certificate-authority-data": b64(b"CA")})) == (b"CA", b"")
+
+
+@pytest.mark.parametrize(
+    "content",
+    [b"", b"[]", b"users: 1", f"token: {TOKEN}: [".encode(), b"\xff", pytest.param(b"- " * 200_000, id="deep")],
+)
 def test_malformed_kubeconfig_fails_the_check_without_leaking_its_content(source: Source, content: bytes) -> None:
     source.secrets[KUBECONFIGS, KEY] = content
     outcome = source.evaluator(volumes())()
