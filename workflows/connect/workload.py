@@ -108,16 +108,19 @@ class WorkloadCluster:
         return base64.b64decode(get_str(secret, "data", "value"))
 
     def _require_matching_node(self, client: Client, machines: set[_Identity]) -> None:
-        try:
-            nodes = client.list(NODE, CLUSTER_WIDE, ANY_LABELS, _node_identity)
-        except KubeError as error:
-            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
-        if machines.isdisjoint(nodes):
-            raise CommandError(
-                Exit.REFUSED,
-                f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that "
-                f"Cluster's Machines. Next: {_ACCESS_HINT} with access to {self.name}",
-            )
+        """Raise unless a Node belongs to one of `machines`. One is proof enough, so listing all is the last resort."""
+        for selection in (NODE.where("metadata.name", min(machines).node), NODE):
+            try:
+                nodes = client.list(selection, CLUSTER_WIDE, ANY_LABELS, _node_identity)
+            except KubeError as error:
+                raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
+            if not machines.isdisjoint(nodes):
+                return
+        raise CommandError(
+            Exit.REFUSED,
+            f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that "
+            f"Cluster's Machines. Next: {_ACCESS_HINT} with access to {self.name}",
+        )
 
 
 @contextmanager

@@ -115,6 +115,7 @@ class Api(Source):
         return False
 
     def _answer(self, request: Request) -> Reply:
+        self.seen.append(request)
         url = urlsplit(request.path)
         if url.path.endswith("/log"):
             return self.logs[url.path.split("/")[-2]]
@@ -137,10 +138,12 @@ class Api(Source):
             return _status(404, "not served")
         if request.method == "GET" and not name:
             label, _, value = parse_qs(url.query).get("labelSelector", [""])[0].partition("=")
+            only = parse_qs(url.query).get("fieldSelector", [""])[0].partition("metadata.name=")[2]
             items = [
                 {key: part for key, part in each.items() if key not in ("apiVersion", "kind")}
                 for key, each in self.objects.items()
                 if key[:2] == (group, plural) and namespace in ("", key[2]) and _has(each, label, value)
+                if only in ("", key[3])
             ]
             head = {"apiVersion": f"{group}/{version}".lstrip("/"), "kind": f"{self.kinds[group, plural]}List"}
             return reply(200, head | {"metadata": {"resourceVersion": str(next(self._numbers))}, "items": items})

@@ -2,6 +2,7 @@
 
 import json
 from contextlib import closing
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
@@ -168,6 +169,19 @@ def test_access_to_another_cluster_is_refused(world: World, changed: dict[str, o
             assert code == Exit.REFUSED
             assert f"{other.url} is not cluster default/homelab" in error
         assert other.writes == []
+
+
+def test_all_nodes_are_listed_only_if_the_first_machines_node_is_no_proof(world: World) -> None:
+    def node_selectors() -> list[list[str]]:
+        world.workload.seen.clear()
+        world.connect("--undo")
+        urls = [urlsplit(request.path) for request in world.workload.seen]
+        return [parse_qs(url.query).get("fieldSelector", []) for url in urls if url.path == "/api/v1/nodes"]
+
+    assert node_selectors() == [["metadata.name=host-1"]]
+    without_node = machine_and_node("homelab", "homelab-a2b4c")[0] | {"status": {"nodeRef": {"name": "gone"}}}
+    world.management.put(without_node)
+    assert node_selectors() == [["metadata.name=gone"], []]
 
 
 def test_without_cluster_apis_secret_the_operator_names_a_kubeconfig(world: World) -> None:
