@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from itertools import chain
 from operator import call
 from typing import ParamSpec, TypeVar
 
-from guards.checks.credentials import SecretReader, make_secret_reader
+from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.permits import Gate
@@ -37,7 +37,7 @@ from workflows.doctor import access, expected
 from workflows.doctor.dependencies import claims_of, config_maps_of, select_dependencies
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORAGE_CLASS, ObjectKey
-from workflows.doctor.node_tests import survey_node_tests
+from workflows.doctor.node_tests import WorkloadLookup, survey_node_tests
 from workflows.live.batching import batching
 from workflows.live.checks import CheckEvaluation, evaluate_checks_once
 from workflows.live.gate import Liveness, PolicyTestResult, check_policy
@@ -59,15 +59,19 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
     for account in expected.required_accounts(site):
         permissions[account] = _result_or_error(_find_missing_permissions, client, site, account)
 
+    # The surveys share these, so that each kubeconfig is read, and proven to be read-only, once for all of them.
+    secrets = make_secret_reader(client, site.argo.namespace)
+    workload_of = cache(partial(WorkloadCluster, read_secret=secrets))
+
     protected_clusters = [cluster for cluster in site.clusters if site.protects(cluster)]
     prove_protection = partial(check_policy, send_probe=_probe_protection)
     return replace(
         facts,
         missing_permissions=permissions,
         cluster_access=access.review_access(client, site),
-        volume_surveys=_survey_clusters(client, site),
-        node_test_surveys=survey_node_tests(client, site),
-        undrained_workloads=_survey_control_planes(client, facts),
+        volume_surveys=_survey_clusters(site, workload_of),
+        node_test_surveys=survey_node_tests(client, site, workload_of),
+        undrained_workloads=_survey_control_planes(client, facts, workload_of),
         health_check_results=_try_health_checks(client, site),
         gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),
         protection_test_results=_probe_clusters(client, protected_clusters, prove_protection),
@@ -220,36 +224,36 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
     return PolicyProblem("no admission policy rejected the probe")
 
 
-def _survey_clusters(client: Client, site: Site) -> dict[str, VolumeSurvey | str]:
+def _survey_clusters(site: Site, workload_of: WorkloadLookup) -> dict[str, VolumeSurvey | str]:
     """Return the result or the error for each cluster whose runs read its volumes, by NAMESPACE/NAME."""
     clusters = site.enforced if site.preconditions.local_volumes else ()
-    secrets = make_secret_reader(client, site.argo.namespace)
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        results = threads.map(partial(_survey_cluster, secrets, site), clusters)
+        results = threads.map(partial(_survey_cluster, workload_of, site), clusters)
     return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}
 
 
-def _survey_cluster(secrets: SecretReader, site: Site, cluster: Cluster) -> VolumeSurvey | str:
+def _survey_cluster(workload_of: WorkloadLookup, site: Site, cluster: Cluster) -> VolumeSurvey | str:
     """Return the cluster's volumes that the config file does not account for, or the message of the read error."""
     try:
-        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        workload = workload_of(cluster.namespace, cluster.name)
         with workload.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as reader:
             return survey_volumes(reader, volume_policy(site, cluster), list_pool_keys(cluster))
     except (KubeError, OSError, UnusableCredential, ValueError) as error:
         return str(error)
 
 
-def _survey_control_planes(client: Client, facts: DoctorFacts) -> dict[str, ControlPlaneWorkloads]:
+def _survey_control_planes(
+    client: Client, facts: DoctorFacts, workload_of: WorkloadLookup
+) -> dict[str, ControlPlaneWorkloads]:
     """Return what runs on each control plane that has Sidero Labs' Talos provider, by the Cluster's NAMESPACE/NAME."""
     site = facts.site
-    secrets = make_secret_reader(client, site.argo.namespace)
     try:
         self_managed = facts.self_managed_cluster()
     except KubeError:
         self_managed = None  # each cluster is then read with its stored kubeconfig
 
     def survey(cluster: Cluster) -> ControlPlaneWorkloads:
-        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        workload = workload_of(cluster.namespace, cluster.name)
         return read_control_plane_workloads(client, workload, manages_itself=cluster is self_managed)
 
     clusters = [cluster for cluster in site.clusters if site.adapter_of(cluster) is TALOS]

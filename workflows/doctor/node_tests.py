@@ -1,11 +1,10 @@
 """Read the node test of each workload cluster with the account that runs use. `checks.node_tests` reports on it."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 
-from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
@@ -21,6 +20,7 @@ from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader, read_
 from workflows.site import Cluster, Site
 
 MAX_NODES = 20  # each costs six requests
+WorkloadLookup = Callable[[str, str], WorkloadCluster]  # takes the namespace and the name of a Cluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +32,11 @@ class NodeTestSurvey:
     read_error: str = ""
 
 
-def survey_node_tests(client: Client, site: Site) -> dict[str, NodeTestSurvey]:
+def survey_node_tests(client: Client, site: Site, workload_of: WorkloadLookup) -> dict[str, NodeTestSurvey]:
     """Return each cluster's survey by NAMESPACE/NAME. Where the test is off, it only looks for a leftover."""
-    secrets = make_secret_reader(client, site.argo.namespace)
 
     def survey(cluster: Cluster) -> NodeTestSurvey:
-        workload = WorkloadCluster(cluster.namespace, cluster.name, secrets)
+        workload = workload_of(cluster.namespace, cluster.name)
         sessions = partial(workload.session, KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS)
         try:
             return _read_survey(sessions, client, is_enabled=bool(site.node_test_image_of(cluster)))

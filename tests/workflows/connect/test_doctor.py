@@ -48,6 +48,15 @@ def test_each_account_is_reviewed_for_what_the_config_file_needs_now(world: Worl
     ]
 
 
+def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) -> None:
+    (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
+    world.connect("--yes")
+    world.workload.seen.clear()
+    assert results(world) == ["good"]
+    proofs = [request for request in world.workload.seen if b'"resource": "secrets"' in request.body]
+    assert len(proofs) == 2  # one for the check `connection`, and one for the three surveys
+
+
 def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_repeated(world: World) -> None:
     world.connect()
     (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
