@@ -7,7 +7,7 @@ from typing import Protocol, TypeVar
 from guards.checks.expression import Expression
 from guards.checks.outcome import CheckOutcome, CheckState, summarize_failures
 from guards.kube.access import CLUSTER_WIDE, Kind
-from guards.kube.api.transport import ResponseTooLarge
+from guards.kube.api.exchange import ResponseTooLarge
 from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck

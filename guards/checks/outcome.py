@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 
 CHECK_TIMEOUT_SECONDS = 10.0  # for one evaluation, including all its requests
 MAX_RESPONSE_BYTES = 2 * 1024 * 1024

@@ -24,8 +24,9 @@ from guards.checks.outcome import (
     summarize_failures,
 )
 from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.exchange import Response, ResponseTooLarge
 from guards.kube.api.strict import parse_strict_json
-from guards.kube.api.transport import Response, ResponseTooLarge, Transport
+from guards.kube.api.transport import Transport
 from guards.kube.errors import Unreachable
 from guards.shared.check_specs import PrometheusCheck
 from guards.shared.messages.text import printable

@@ -13,7 +13,7 @@ from guards.checks.outcome import MissingKubeconfig, UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.wording.commands import connect_cluster_remedy
 from guards.kube.api.client import Client
-from guards.kube.api.transport import TIMEOUT_FAILURE, ConnectionFailed
+from guards.kube.api.exchange import TIMEOUT_FAILURE, ConnectionFailed
 from guards.kube.errors import KubeError
 from guards.probes.context import ProbeContext
 from guards.shared.messages.remedies import Remedy, safe_remedy

@@ -26,8 +26,8 @@ from guards.core.wording.run.active_run import current_notifications
 from guards.core.wording.run.notifications import Message, had_nothing_to_do, result_message
 from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.exchange import Limits, describe_failure_kind
 from guards.kube.api.proxies import is_supported_proxy
-from guards.kube.api.transport import Limits, Transport, describe_failure_kind
 from guards.kube.errors import KubeError
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
@@ -259,6 +259,8 @@ class SecretUrl:
             return f"Secret {self.secret_name} holds no URL, or an invalid key ({type(error).__name__})"
 
     def _exchange(self, method: str, request: HttpRequest, proxy_url: str) -> str | None:
+        from guards.kube.api.transport import Transport  # it loads urllib3, which a simulation never needs
+
         endpoint = Endpoint(request.url, proxy_url=proxy_url or None)
         timeout = self.timeout_seconds
         limits = Limits(connect_seconds=timeout, read_seconds=timeout, max_body_bytes=_MAX_RESPONSE_BYTES)

@@ -23,7 +23,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.connect import connect
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.kube.argo.run_status import FINISH_CHECK_INTERVAL, finished_reason
 from guards.kube.errors import KubeError, NotConfigured
 from guards.kube.lease.holder import HolderIdentity

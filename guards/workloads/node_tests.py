@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
 
-from guards.kube.api.transport import ConnectionFailed
+from guards.kube.api.exchange import ConnectionFailed
 from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, Unauthenticated, Unreachable
 from guards.shared.durations import format_duration
 from guards.shared.messages.text import printable

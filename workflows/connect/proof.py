@@ -19,8 +19,8 @@ from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection
+from guards.kube.api.exchange import CERTIFICATE_FAILURE, describe_failure_kind
 from guards.kube.api.permissions import Reviewer
-from guards.kube.api.transport import CERTIFICATE_FAILURE, describe_failure_kind
 from guards.kube.errors import NotFound, Unauthenticated, Unreachable
 from guards.kube.fields import get_str
 from guards.shared.workload_access import HEARTBEAT_ACCESS, AccessRule

@@ -19,7 +19,7 @@ from guards.kube.access import ANY_LABELS, CLUSTER, CLUSTER_WIDE, MACHINE, SECRE
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.kube.errors import Forbidden, KubeError, NotConfigured, NotFound
 from guards.kube.fields import get_annotation, get_int, get_str
 from guards.kube.ports import Object

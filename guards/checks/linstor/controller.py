@@ -12,7 +12,7 @@ from typing import Annotated, TypeVar
 from pydantic import AliasPath, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
 from guards.kube.api.client import Client
-from guards.kube.api.transport import ResponseTooLarge
+from guards.kube.api.exchange import ResponseTooLarge
 from guards.kube.errors import Forbidden, KubeError, Malformed, Unreachable
 from guards.shared.check_specs import LINSTOR_SERVICE
 

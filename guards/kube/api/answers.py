@@ -4,8 +4,8 @@ An unexpected response raises `Unreachable`, as no response does, because neithe
 """
 
 from guards.kube.access import CLUSTER_WIDE
+from guards.kube.api.exchange import Response
 from guards.kube.api.strict import parse_strict_json
-from guards.kube.api.transport import Response
 from guards.kube.errors import (
     Conflict,
     Forbidden,

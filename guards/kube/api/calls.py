@@ -12,14 +12,17 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from itertools import count
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from guards.kube.api import answers
 from guards.kube.api.clock import ServerClock, parse_http_date
 from guards.kube.api.endpoint import Connection
-from guards.kube.api.transport import ConnectionFailed, Limits, Response, ResponseTooLarge, Transport
+from guards.kube.api.exchange import ConnectionFailed, Limits, Response, ResponseTooLarge
 from guards.kube.errors import KubeError, Unreachable
 from guards.kube.ports import Object
+
+if TYPE_CHECKING:
+    from guards.kube.api.transport import Transport
 
 T = TypeVar("T")
 Body = Object | list[Object]
@@ -202,8 +205,10 @@ class RequestSender:
         self._record_retry_after(response)
         return _redact_credential(response, headers)
 
-    def _transport(self) -> Transport:
+    def _transport(self) -> "Transport":
         """Return this thread's connection. Replace it if the endpoint was reloaded: its certificates may differ."""
+        from guards.kube.api.transport import Transport  # it loads urllib3, which a simulation never needs
+
         transport: Transport | None = getattr(self._per_thread, "transport", None)
         if transport is not None and transport.endpoint is self.connection.endpoint:
             return transport
@@ -211,6 +216,7 @@ class RequestSender:
         if transport is not None:
             transport.close()
             self._transports.discard(transport)
+
         transport = Transport(self.connection.endpoint, self._limits)
         self._per_thread.transport = transport
         self._transports.add(transport)

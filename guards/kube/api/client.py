@@ -18,10 +18,10 @@ from guards.kube.api.calls import Body, RequestSender
 from guards.kube.api.clock import ServerClock, monotonic_seconds
 from guards.kube.api.discovery import Discovery
 from guards.kube.api.endpoint import Connection
+from guards.kube.api.exchange import Limits, Response
 from guards.kube.api.objects import api_path, api_version, collection_key, object_parser, qualified_name
 from guards.kube.api.reader import ObjectReader
 from guards.kube.api.resource_versions import VersionTracker
-from guards.kube.api.transport import Limits, Response
 from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers
 from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object

@@ -5,7 +5,7 @@ from urllib.parse import quote
 
 from guards.kube.access import Kind
 from guards.kube.api import answers
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.kube.errors import Unreachable
 from guards.kube.ports import Object
 

@@ -15,9 +15,9 @@ from guards.kube.api import answers
 from guards.kube.api.answers import require_metadata
 from guards.kube.api.calls import RequestSender
 from guards.kube.api.discovery import Discovery
+from guards.kube.api.exchange import Limits, Response, ResponseTooLarge
 from guards.kube.api.objects import api_path, api_version, collection_key, object_parser, qualified_name
 from guards.kube.api.resource_versions import VersionTracker
-from guards.kube.api.transport import Limits, Response, ResponseTooLarge
 from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
 

@@ -14,8 +14,8 @@ from http import HTTPStatus
 from guards.kube.access import Kind
 from guards.kube.api.answers import error_from_status
 from guards.kube.api.calls import backoff_seconds
+from guards.kube.api.exchange import Response
 from guards.kube.api.strict import parse_strict_json
-from guards.kube.api.transport import Response
 from guards.kube.errors import KubeError
 
 _MAX_BACKOFF_SECONDS = 30.0

@@ -8,7 +8,7 @@ import pytest
 
 from guards.checks.outcome import CheckState
 from guards.checks.prometheus import evaluate_response
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.shared.check_specs import PrometheusCheck, decode_checks
 from tests.support.api.faulty import reply
 from tests.support.checks.sources import AUTHORITY, TOKEN, Source

@@ -8,8 +8,8 @@ import pytest
 from guards.checks.outcome import CHECK_LIMITS
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.preconditions.unmet import are_preconditions_current
+from guards.kube.api.exchange import ConnectionFailed, Response
 from guards.kube.api.reader import Pager
-from guards.kube.api.transport import ConnectionFailed, Response
 from guards.kube.errors import Forbidden
 from guards.shared.values import Ready
 from guards.shared.workload_access import LOCAL_VOLUME_ACCESS

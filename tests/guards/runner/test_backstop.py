@@ -15,7 +15,7 @@ from guards.core.verdict import Result
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.output.journal import Journal
 from guards.runner.backstop import run_backstop
 from guards.shared.naming import run_metadata

@@ -14,7 +14,7 @@ from guards.core.workloads import (
     WorkloadBaseline,
     node_test_name,
 )
-from guards.kube.api.transport import ConnectionFailed
+from guards.kube.api.exchange import ConnectionFailed
 from guards.kube.errors import Forbidden, Invalid, Unauthenticated, Unreachable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET, NodeTest
 from guards.shared.preconditions import validate_waiver

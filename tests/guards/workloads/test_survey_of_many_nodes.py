@@ -6,7 +6,7 @@ from contextlib import nullcontext
 import pytest
 
 from guards.core.workloads import WorkloadQueries, node_test_name
-from guards.kube.api.transport import ConnectionFailed
+from guards.kube.api.exchange import ConnectionFailed
 from guards.parameters import Parameters
 from guards.shared.node_test import DAEMON_SET, NAMESPACE
 from guards.workloads.node_verdicts import SURVEY_THREADS, survey_nodes

@@ -16,7 +16,7 @@ from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome
 from guards.checks.prometheus import evaluate_response
 from guards.core.verdict import Result
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.naming import DELETE_MACHINE, UPDATE_IN_PROGRESS
 from guards.simulator import LAB, faults

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
 
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.kube.errors import KubeError, Unreachable
 from guards.simulator import permits, stored
 from tests.support.rollouts.processes import Concurrent

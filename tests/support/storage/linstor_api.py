@@ -7,7 +7,7 @@ from urllib.parse import unquote, urlsplit
 
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import AccessRule

@@ -10,7 +10,7 @@ from guards.kube.api.calls import RequestSender
 from guards.kube.api.client import Client
 from guards.kube.api.clock import ServerClock
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from tests.support.api import canary
 from tests.support.api.faulty import Faulty
 

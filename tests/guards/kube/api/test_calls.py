@@ -7,7 +7,7 @@ import pytest
 
 from guards.kube.api.calls import RequestSender
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.kube.errors import Conflict, Forbidden, NotFound, Unauthenticated, Unreachable
 from tests.guards.kube.api.conftest import NOON, FakeTime, calls_of
 from tests.support.api.canary import TOKEN

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from guards.kube.api import answers
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.kube.errors import (
     Conflict,
     Forbidden,

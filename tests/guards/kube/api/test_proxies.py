@@ -10,8 +10,9 @@ import pytest
 
 from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Endpoint
+from guards.kube.api.exchange import ConnectionFailed, Limits
 from guards.kube.api.proxies import find_proxy_in_environment
-from guards.kube.api.transport import ConnectionFailed, Limits, Transport
+from guards.kube.api.transport import Transport
 from guards.kube.errors import NotConfigured
 from tests.guards.kube.api.credentials.test_connect import NOWHERE, kubeconfig
 from tests.guards.kube.api.credentials.test_service_account import POD, service_account

@@ -10,7 +10,7 @@ import pytest
 
 from guards.kube.access import MACHINE
 from guards.kube.api.client import Client
-from guards.kube.api.transport import Limits
+from guards.kube.api.exchange import Limits
 from guards.kube.errors import Unreachable
 from tests.guards.kube.api.conftest import PATIENT, FakeTime, connection_to
 from tests.support.api.faulty import Faulty, Reply, failure, reply, reset

@@ -16,7 +16,8 @@ from urllib3.exceptions import InsecureRequestWarning
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.api.endpoint import Connection, Endpoint
-from guards.kube.api.transport import Limits, Transport
+from guards.kube.api.exchange import Limits
+from guards.kube.api.transport import Transport
 from guards.kube.errors import Unreachable
 from tests.guards.kube.api.conftest import HASTY, PATIENT, FakeTime
 from tests.guards.kube.api.credentials.test_connect import kubeconfig

@@ -10,7 +10,8 @@ import pytest
 from urllib3.exceptions import ProtocolError
 
 from guards.kube.api.endpoint import Endpoint
-from guards.kube.api.transport import ConnectionFailed, Limits, Response, Transport, _describe_root_cause
+from guards.kube.api.exchange import ConnectionFailed, Limits, Response
+from guards.kube.api.transport import Transport, _describe_root_cause
 from guards.kube.errors import Unreachable
 from tests.support.api.faulty import Faulty, reply, reset
 

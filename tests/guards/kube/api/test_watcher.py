@@ -9,7 +9,7 @@ from queue import SimpleQueue
 import pytest
 
 from guards.kube.access import CLUSTER, MACHINE, Kind
-from guards.kube.api.transport import Response
+from guards.kube.api.exchange import Response
 from guards.kube.api.watch import (
     COALESCE_SECONDS,
     MAX_LINE_BYTES,

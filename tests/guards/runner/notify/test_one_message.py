@@ -24,7 +24,7 @@ def test_notification_request_has_time_and_size_limits_and_fails_on_a_redirect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transport = Mock(**{"return_value.send.return_value.status": 300})
-    monkeypatch.setattr("guards.runner.notifier.Transport", transport)
+    monkeypatch.setattr("guards.kube.api.transport.Transport", transport)
     monkeypatch.setattr("guards.runner.notifier.SEND_TIMEOUT_SECONDS", 3)
     (tmp_path / "url").write_text("http://127.0.0.1/hook")
     assert Receiver(Notify.WEBHOOK, "argo/x", tmp_path).send(result_message(ASKED, END, NOON)) == "webhook answered 300"

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from guards.kube.api.connect import connect
-from guards.kube.api.transport import Limits, Transport
+from guards.kube.api.exchange import Limits
+from guards.kube.api.transport import Transport
 from guards.kube.errors import NotConfigured
 from tests.guards.kube.api.credentials.test_connect import NOWHERE, environ, kubeconfig
 from tests.support.api.faulty import Faulty, reply
