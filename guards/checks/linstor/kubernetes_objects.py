@@ -5,13 +5,12 @@ copies a StorageClass into a resource group, and Piraeus copies the LinstorClust
 change that was made in LINSTOR itself does not show here.
 """
 
-import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 
 from guards.checks.linstor.controller import EVACUATION_ACTION, Properties
 from guards.checks.linstor.state import Satellite
+from guards.checks.linstor.storage_classes import CSI_DRIVER, STORAGE_CLASS, StorageClass, parse_storage_class
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotServed
@@ -20,7 +19,6 @@ from guards.kube.fields import (
     get_field,
     get_list,
     get_str,
-    get_str_dict,
     get_str_list,
     get_time,
     is_deleting,
@@ -28,13 +26,10 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 
-CSI_DRIVER = "linstor.csi.linbit.com"
-STORAGE_CLASS = Kind("StorageClass", "storage.k8s.io", "storageclasses", ("v1",))
 _CLUSTER = Kind("LinstorCluster", "piraeus.io", "linstorclusters", ("v1",))
 _SATELLITE = Kind("LinstorSatellite", "piraeus.io", "linstorsatellites", ("v1",))
 _NODE = Kind("Node", "", "nodes", ("v1",))
 _PERSISTENT_VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
-_VALID_COUNT = re.compile(r"[1-9][0-9]?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,17 +113,6 @@ def _parse_kubernetes_node(manifest: Object) -> tuple[str, KubernetesNode]:
     return require_str(manifest, "metadata", "name"), KubernetesNode(ready, down_since, created_at)
 
 
-@dataclass(frozen=True, slots=True)
-class StorageClass:
-    """The placement that a StorageClass asks for. `StorageClass()` stands for a class that is missing or unknown."""
-
-    replica_count: int | None = None  # None if it is unknown
-    uses_drbd: bool = True
-    starts_with_one_replica: bool = False  # whatever the count is, as with `placementPolicy: Balanced`
-    pool_names: tuple[str, ...] = ()
-    properties: Mapping[str, str] = field(default_factory=dict)
-
-
 def read_storage_classes(client: Client) -> dict[str, StorageClass]:
     """Return the StorageClasses by name. Raises KubeError."""
     return dict(client.list(STORAGE_CLASS, CLUSTER_WIDE, ANY_LABELS, parse_storage_class))
@@ -145,47 +129,3 @@ def read_controller_properties(client: Client) -> Properties:
         for entry in entries:
             properties[get_str(entry, "name")] = get_str(entry, "value")
     return Properties.model_validate(properties)
-
-
-def parse_storage_class(manifest: Object) -> tuple[str, StorageClass]:
-    """Return the name of a StorageClass, and its parameters as LINSTOR's CSI driver would interpret them."""
-    name = require_str(manifest, "metadata", "name")
-    if get_str(manifest, "provisioner") != CSI_DRIVER:
-        return name, StorageClass()
-
-    parameters = {}
-    properties = {}
-    counts = set()
-    for key, value in get_str_dict(manifest, "parameters").items():
-        if key.startswith((f"property.{CSI_DRIVER}/", "DrbdOptions/")):
-            properties[key.removeprefix(f"property.{CSI_DRIVER}/")] = value
-            continue
-        parameter = key.removeprefix(f"{CSI_DRIVER}/").lower()  # the driver needs no prefix, and ignores the case
-        parameters[parameter] = value
-        if parameter in ("placementcount", "autoplace"):
-            counts.add(value or "1")
-
-    layers = parameters.get("layerlist", "drbd").lower().split()
-    return name, StorageClass(
-        replica_count=_replica_count(counts, parameters),
-        uses_drbd="drbd" in layers,
-        starts_with_one_replica=parameters.get("placementpolicy", "").lower() == "balanced",
-        pool_names=tuple(parameters.get("storagepool", "").split()),
-        properties=properties,
-    )
-
-
-def _replica_count(counts: set[str], parameters: Mapping[str, str]) -> int | None:
-    """Return the number of replicas that a StorageClass asks for, or None if that is uncertain.
-
-    `counts` holds the values of `placementCount` and its synonym `autoPlace`.
-    """
-    if "nodelist" in parameters or "clientlist" in parameters:  # manual placement ignores the count
-        return None
-    if not counts:  # the driver's default is one, but a named group may have been given its count by hand
-        return None if "resourcegroup" in parameters else 1
-
-    count, *other_counts = counts
-    if other_counts or not _VALID_COUNT.fullmatch(count):  # if the synonyms disagree, the driver may use either
-        return None
-    return int(count)

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from guards.checks.linstor import controller, kubernetes_objects
 from guards.checks.linstor.controller import DefinitionRow, GroupRow, Listing, NodeRow, PoolRow, ResourceRow
-from guards.checks.linstor.kubernetes_objects import StorageClass
+from guards.checks.linstor.storage_classes import StorageClass
 from guards.kube.api.client import Client
 from guards.kube.errors import Malformed
 

@@ -13,8 +13,8 @@ from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from guards.checks.linstor.kubernetes_objects import CSI_DRIVER as LINSTOR_DRIVER
-from guards.checks.linstor.kubernetes_objects import parse_storage_class
+from guards.checks.linstor.storage_classes import CSI_DRIVER as LINSTOR_DRIVER
+from guards.checks.linstor.storage_classes import parse_storage_class
 from guards.kube.fields import get_dict, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind

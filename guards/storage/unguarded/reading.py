@@ -14,7 +14,7 @@ node-local volumes a `storage` entry looks after.
 from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
 
-from guards.checks.linstor.kubernetes_objects import STORAGE_CLASS
+from guards.checks.linstor.storage_classes import STORAGE_CLASS
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotServed
