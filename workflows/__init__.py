@@ -15,19 +15,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from workflows.exporter.files import export
     from workflows.library.drill import DrillResult, drill
+    from workflows.library.errors import MaybeSubmitted, RunError, StillRunning
     from workflows.library.hook_runs import HookResult, run_hook
     from workflows.library.objects import hera_backstop, hera_workflow, hera_workflow_template, step
     from workflows.library.own_workflows import guard_settings, mutex, pod_settings, rollout
-    from workflows.library.runs import (
-        MaybeSubmitted,
-        Run,
-        RunError,
-        RunResult,
-        StillRunning,
-        connect_cluster,
-        submit,
-        wait,
-    )
+    from workflows.library.runs import Run, RunResult, connect_cluster, submit, wait
     from workflows.library.simulation.checks import evaluate_check
     from workflows.library.simulation.faults import Fault
     from workflows.library.simulation.results import HookCall, Moment, SimulatedRun
@@ -158,7 +150,7 @@ _DEFINITIONS = {
     "Infrastructure": ("workflows.site.sections.clusters", "Infrastructure"),
     "JetStream": ("workflows.site.sections.installation", "JetStream"),
     "Limits": ("workflows.site.sections.pods", "Limits"),
-    "MaybeSubmitted": ("workflows.library.runs", "MaybeSubmitted"),
+    "MaybeSubmitted": ("workflows.library.errors", "MaybeSubmitted"),
     "Moment": ("workflows.library.simulation.results", "Moment"),
     "Notification": ("workflows.site.sections.installation", "Notification"),
     "Objects": ("workflows.site.sections.checks", "Objects"),
@@ -171,13 +163,13 @@ _DEFINITIONS = {
     "Requests": ("workflows.site.sections.pods", "Requests"),
     "Resources": ("workflows.site.sections.pods", "Resources"),
     "Run": ("workflows.library.runs", "Run"),
-    "RunError": ("workflows.library.runs", "RunError"),
+    "RunError": ("workflows.library.errors", "RunError"),
     "RunResult": ("workflows.library.runs", "RunResult"),
     "Secret": ("workflows.site.sections.pods", "Secret"),
     "SimulatedRun": ("workflows.library.simulation.results", "SimulatedRun"),
     "Site": ("workflows.site", "Site"),
     "SiteError": ("workflows.site", "SiteError"),
-    "StillRunning": ("workflows.library.runs", "StillRunning"),
+    "StillRunning": ("workflows.library.errors", "StillRunning"),
     "Storage": ("workflows.site", "Storage"),
     "TalosctlImage": ("workflows.site.sections.preconditions", "TalosctlImage"),
     "TemplateRef": ("workflows.site.sections.hooks", "TemplateRef"),

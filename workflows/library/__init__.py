@@ -1,5 +1,5 @@
 """The part of the public Python API that submits, simulates and drills runs, and builds Hera objects.
 
-`workflows/__init__.py` lists the public names. Start with `runs`, which also has the errors and the conversion of
-arguments. `own_workflows` makes a rollout a step of the user's Workflow, whose pod runs `guards/runner/submitter.py`.
+`workflows/__init__.py` lists the public names. Start with `runs`. All parts share `errors` and `arguments`.
+`own_workflows` makes a rollout a step of the user's Workflow, whose pod runs `guards/runner/submitter.py`.
 """

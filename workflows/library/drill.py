@@ -8,7 +8,9 @@ from typing import TYPE_CHECKING
 
 from guards.drill.rows import DrillRow
 from workflows.drills.workflow import run_drill
-from workflows.library.runs import make_connector, parse_timeout, resolve_target, translate_errors
+from workflows.library.arguments import parse_timeout, resolve_target
+from workflows.library.errors import translate_errors
+from workflows.library.runs import make_connector
 from workflows.site import Site
 
 if TYPE_CHECKING:

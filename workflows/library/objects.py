@@ -8,7 +8,7 @@ from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTem
 from guards.library.arguments import RunParameters, Unchecked
 from guards.shared.messages.text import did_you_mean, short_repr
 from workflows import template
-from workflows.library.runs import resolve_target
+from workflows.library.arguments import resolve_target
 from workflows.manifests import backstop
 from workflows.manifests.argo import isolated
 from workflows.manifests.metadata import Manifest

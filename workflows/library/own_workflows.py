@@ -29,7 +29,8 @@ from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import GUARDS_ACCOUNT, INSTANCE_LABEL, LOCK_NAMESPACE, SUBMITTER_ACCOUNT, instance_labels
-from workflows.library.runs import RunError, parameters_as_text, translate_errors
+from workflows.library.arguments import parameters_as_text
+from workflows.library.errors import RunError, translate_errors
 from workflows.manifests.argo import steps, submit_step
 from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 from workflows.site import Site

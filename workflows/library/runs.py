@@ -5,64 +5,37 @@ created and read through a backend, which is either the Kubernetes API or an Arg
 """
 
 import os
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Callable
+from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from guards.exits import Exit
-from guards.flags import BadInput
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.errors import KubeError, NotConfigured
+from guards.kube.errors import NotConfigured
 from guards.library.arguments import RunParameters
 from guards.library.results import Finding, to_public_findings
-from guards.parameters import format_parameters
 from guards.runner.follower import UnfinishedResult
-from guards.shared.messages.cli_hints import reword_for_python_api
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import ARGO_NAMESPACE
 from guards.shared.runs import RunKind
 from workflows.connect.connection import ConnectRequest, resolve_workload_access
-from workflows.site import Site, SiteError
+from workflows.library.arguments import HINTS, parse_timeout, resolve_target
+from workflows.library.errors import RunError, StillRunning, translate_errors
+from workflows.site import Site
 from workflows.site.model import as_site
 from workflows.submission import replacement, workflow
 from workflows.submission.backend import ArgoBackend, select_argo_server
-from workflows.submission.deletion import DeleteUnconfirmed, Deletion
+from workflows.submission.deletion import Deletion
 from workflows.terminal.problem import CommandError
-from workflows.terminal.target import ErrorHints, Target, build_target, parse_run_parameters
+from workflows.terminal.target import Target, parse_run_parameters
 
 if TYPE_CHECKING:
     from hera.workflows import WorkflowsService
-
-_HINTS = ErrorHints('pass cluster="{}"', "correct the arguments")
-"""The advice in an error about the arguments, worded for a Python caller instead of the command line."""
-
-
-class RunError(Exception):
-    """A run could not be submitted or awaited. The message gives the cause and the next step.
-
-    `exit_code` is the code that `capi-rollout submit` exits with in the same case: 2 for invalid input, 69 if the
-    server is unreachable, 77 if a permission is missing, 78 if the WorkflowTemplate is missing or incompatible.
-    """
-
-    def __init__(self, message: str, exit_code: int = Exit.USAGE) -> None:
-        super().__init__(message)
-        self.exit_code = int(exit_code)
-
-
-class MaybeSubmitted(RunError):
-    """The create request got no valid response, so the run may exist. List the Workflows before you submit again.
-
-    With `replaceMachine`, it can also be the delete request, so the Machine may be going.
-    """
-
-
-class StillRunning(RunError):
-    """`wait` gave up before the run finished. The run is unaffected, and you can call `wait` again."""
 
 
 @dataclass(frozen=True)
@@ -205,7 +178,7 @@ def wait(  # noqa: PLR0913 - the connection arguments of `submit`
         elif isinstance(run, str):
             namespace = namespace or ARGO_NAMESPACE
             # Only validate the name. The parser also requires a cluster, so pass a placeholder.
-            parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, _HINTS)
+            parse_run_parameters({"clusterName": "any", "workflowNamespace": namespace, "workflowName": run}, HINTS)
             open_backend = make_connector(kubeconfig, context, service)
             with closing(open_backend()) as backend:
                 outcome = workflow.wait(backend, backend.get(WORKFLOW, namespace, run), time_limit)
@@ -253,46 +226,6 @@ def connect_cluster(  # noqa: PLR0913 - the flags of the command
     return messages
 
 
-def resolve_target(
-    site: Site | str | os.PathLike[str],
-    cluster: str | None,
-    parameters: RunParameters | None,
-    namespace: str | None,
-) -> Target:
-    """Return the namespace and parameters of the run to submit. Raise RunError if an argument is invalid."""
-    if not isinstance(cluster, str | None):
-        raise RunError(f"cluster is {short_repr(cluster)}, expected NAME or NAMESPACE/NAME")
-    if not isinstance(namespace, str | None):
-        raise RunError(f"namespace is {short_repr(namespace)}, expected a name")
-
-    values = {}
-    if cluster is not None:
-        values["clusterName"] = cluster
-    for name, text in parameters_as_text(parameters).items():
-        if name == "clusterName" and cluster not in (None, text):
-            raise RunError(f"cluster is {cluster!r}, but the parameter {name} is {text!r}. Next: pass only one")
-        values[name] = text
-    with translate_errors():
-        return build_target(as_site(site), namespace, values, _HINTS)
-
-
-def parameters_as_text(parameters: RunParameters | None) -> dict[str, str]:
-    """Return the parameters as the strings that a Workflow takes. Raises RunError."""
-    try:
-        return format_parameters(parameters)
-    except ValueError as error:
-        raise RunError(str(error)) from error
-
-
-def parse_timeout(timeout: float | timedelta | None) -> timedelta | None:
-    """Return the timeout as a timedelta, or None for no limit. Raise RunError if it has another type."""
-    if not isinstance(timeout, int | float | timedelta | None):
-        raise RunError(f"timeout is {short_repr(timeout)}, expected seconds or a timedelta")
-    if timeout is None or isinstance(timeout, timedelta):
-        return timeout
-    return timedelta(seconds=timeout)
-
-
 def make_connector(
     kubeconfig: str | os.PathLike[str] | None, context: str | None, service: "WorkflowsService | None"
 ) -> Callable[[], ArgoBackend]:
@@ -307,16 +240,3 @@ def make_connector(
         return partial(Client, connect(file, context))
     except NotConfigured as error:
         raise CommandError(Exit.USAGE, str(error)) from error
-
-
-@contextmanager
-def translate_errors() -> Iterator[None]:
-    """Turn the errors of the command line's code into RunError, with advice for a Python caller."""
-    try:
-        yield
-    except (workflow.CreateUnconfirmed, DeleteUnconfirmed) as error:
-        raise MaybeSubmitted(str(error), error.exit) from error
-    except SiteError as error:
-        raise RunError(str(error)) from error
-    except (CommandError, KubeError, BadInput) as error:
-        raise RunError(reword_for_python_api(str(error)), error.exit) from error

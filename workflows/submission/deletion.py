@@ -27,16 +27,12 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.naming import ATTENDED_UNTIL, CLUSTER_LABEL
 from workflows.live.run import parse_run
-from workflows.terminal.problem import CommandError
+from workflows.terminal.problem import CommandError, Unconfirmed
 from workflows.terminal.target import Target
 
 POLL_SECONDS = 3.0
 _RENEWAL_INTERVAL = timedelta(seconds=20)
 _PROGRESS_INTERVAL = timedelta(seconds=30)  # a run's message can change with each poll
-
-
-class DeleteUnconfirmed(CommandError):
-    """The DELETE may or may not have been carried out."""
 
 
 def attendance_end(client: Client) -> str:
@@ -167,7 +163,7 @@ class Deletion:
             self.client.delete(MACHINE, namespace, machine.name, machine.uid, resource_version)
         except Unreachable as error:
             if not self._is_seen_to_go():
-                raise DeleteUnconfirmed(error.exit, f"{error}. {self._unknown_outcome()}") from error
+                raise Unconfirmed(error.exit, f"{error}. {self._unknown_outcome()}") from error
         except KubeError as error:
             self._may_be_deleted = False
             if isinstance(error, Conflict | NotFound):  # it has changed since it was read

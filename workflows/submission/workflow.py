@@ -21,14 +21,14 @@ from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE
 from workflows.live.run import parse_run, run_label_selector
 from workflows.submission.backend import ArgoBackend
 from workflows.terminal.person import whoami
-from workflows.terminal.problem import CommandError
+from workflows.terminal.problem import CommandError, Unconfirmed
 from workflows.terminal.target import Target
 
 APPLY_COMMAND = "kubectl apply -k overlay/management/argo-workflows"
 _CLUSTER_LABELS = ("capi-rollout/cluster", "capi-rollout/namespace")  # they select the Workflows of one cluster
 
 
-class CreateUnconfirmed(CommandError):
+class CreateUnconfirmed(Unconfirmed):
     """The create request may or may not have been carried out."""
 
 

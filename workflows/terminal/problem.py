@@ -9,3 +9,7 @@ class CommandError(Exception):
     def __init__(self, code: Exit, text: str) -> None:
         super().__init__(text)
         self.exit = code
+
+
+class Unconfirmed(CommandError):
+    """A write got no valid response, so it may or may not have been carried out."""

@@ -10,7 +10,7 @@ from guards.parameters import Parameters
 from guards.shared.check_specs import Check
 from guards.shared.durations import parse_duration
 from guards.shared.messages.text import did_you_mean, short_repr
-from workflows.library.runs import RunError
+from workflows.library.errors import RunError
 from workflows.site import Cluster, Site
 
 

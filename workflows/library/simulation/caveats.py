@@ -20,7 +20,7 @@ from guards.parameters import Parameters, Scope
 from guards.shared.workload_access import HEARTBEAT_ACCESS
 from guards.simulator.simulation import Simulation
 from workflows.connect.accounts import required_accounts
-from workflows.library.runs import resolve_target
+from workflows.library.arguments import resolve_target
 from workflows.library.simulation.faults import FaultInjector
 from workflows.library.simulation.pools import select_changed_pools
 from workflows.rehearse.blueprint import Blueprint, Pool

@@ -22,7 +22,8 @@ from guards.library.sources import flatten_objects
 from guards.shared.check_specs import Check, ObjectCheck
 from guards.shared.labels import meets_host_requirement
 from guards.shared.messages.text import printable
-from workflows.library.runs import RunError, resolve_target, translate_errors
+from workflows.library.arguments import resolve_target
+from workflows.library.errors import RunError, translate_errors
 from workflows.library.simulation.arguments import find_cluster_entry, require_utc_time, select_checks
 from workflows.site import Site
 from workflows.site.model import as_exportable_site

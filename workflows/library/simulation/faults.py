@@ -21,7 +21,7 @@ from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
 from guards.simulator.timing import NEVER
 from guards.simulator.workloads import DAEMON_SET, SimulatedWorkloads
-from workflows.library.runs import RunError
+from workflows.library.errors import RunError
 from workflows.library.simulation.arguments import require_duration, require_known, select_checks
 
 

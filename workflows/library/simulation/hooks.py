@@ -25,7 +25,7 @@ from typing import NamedTuple
 
 from guards.shared.argo.hooks import HooksByPool, Phase, select_hook_names
 from guards.shared.messages.text import short_repr
-from workflows.library.runs import RunError
+from workflows.library.errors import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall
 from workflows.manifests.hooks.program import accepts_keyword

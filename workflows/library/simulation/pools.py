@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from guards.parameters import Scope
 from guards.shared.messages.text import short_repr
-from workflows.library.runs import RunError
+from workflows.library.errors import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.rehearse.blueprint import (
     DEFAULT_POOL_SIZE,

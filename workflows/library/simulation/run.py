@@ -23,7 +23,8 @@ from guards.shared.speed import rare_garbage_collection
 from guards.simulator.simulation import Simulation
 from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
-from workflows.library.runs import RunError, resolve_target, translate_errors
+from workflows.library.arguments import resolve_target
+from workflows.library.errors import RunError, translate_errors
 from workflows.library.simulation import caveats
 from workflows.library.simulation.arguments import (
     find_cluster_entry,
