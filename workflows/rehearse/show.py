@@ -3,6 +3,7 @@
 The default view has one row per machine, followed by the run's result. The log view has every line of the steps.
 """
 
+import sys
 from collections.abc import Iterator
 from datetime import timedelta
 from textwrap import wrap
@@ -137,13 +138,15 @@ _HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DO
 
 def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
     """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
-    from rich.console import Console
+    file = console.file if console else sys.stdout  # None if it is closed
+    if file and file.isatty():
+        from rich.console import Console
 
-    console = console or Console(highlight=False)
-    if console.file.isatty() and not console.is_dumb_terminal:
-        animate_summary(rehearsal, console)
-    else:
-        console.file.write(render_summary(rehearsal))
+        console = console or Console(highlight=False)
+        if not console.is_dumb_terminal:
+            animate_summary(rehearsal, console)
+            return
+    print(render_summary(rehearsal), end="", file=file)
 
 
 def render_summary(rehearsal: Rehearsal) -> str:
