@@ -28,7 +28,7 @@ _STATE_BY_DELETION_REASON = {"DrainingNode": "draining", WAITING_FOR_HOOK: "held
 
 
 class _Model(BaseModel):
-    model_config = ConfigDict(frozen=True, alias_generator=to_camel, populate_by_name=True)
+    model_config = ConfigDict(frozen=True, alias_generator=to_camel, populate_by_name=True, defer_build=True)
 
 
 class Line(_Model):
