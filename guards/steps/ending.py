@@ -7,6 +7,7 @@ An earlier step may have been killed before it could do either.
 from contextlib import suppress
 
 from guards.core.lease_state import LeaseState, collect_run_metrics
+from guards.core.rollout.advance import build_first_poll
 from guards.core.undone import (
     FINISH_MACHINE_TEXT,
     describe_broken_workloads,
@@ -28,7 +29,6 @@ from guards.kube.errors import KubeError
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.permits import read_gate
 from guards.parameters import Parameters
-from guards.runner.backstop.clusters import build_first_poll
 from guards.runner.last_departures import record_last_departures
 from guards.runner.notifier import send_final_notification
 from guards.runner.requests import record_ending, record_failure_notified

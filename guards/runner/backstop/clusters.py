@@ -14,18 +14,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from guards.core.checkpoint import with_history
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
-from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, Stop
+from guards.core.request_record import RequestRecord
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
 from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery
-from guards.core.rollout.advance import build_poll
+from guards.core.rollout.advance import build_first_poll
 from guards.core.rollout.preflight import preflight
-from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Finding
 from guards.core.wording.backstop import notices
 from guards.core.wording.backstop.notices import UnfinishedRun
@@ -261,12 +258,3 @@ class ClusterPass:
             return BackstopReport(f"notification not sent: {problem}; {report.message}", Exit.UNREACHABLE)
         update_request_record(self.api, parameters, lambda stored: with_delivery(stored, notice, now))
         return report
-
-
-def build_first_poll(
-    snapshot: Snapshot, lease_state: LeaseState, parameters: Parameters, stop: Stop | None = None
-) -> Poll:
-    """Return the poll that a person's run would begin with if it started now. `stop` is the one that it would end."""
-    workflow = WorkflowState(recorded_stop=stop or Stop())
-    run_state = with_history(RunState(started_at=snapshot.taken_at, workflow=workflow), lease_state)
-    return build_poll(run_state, snapshot, parameters)
