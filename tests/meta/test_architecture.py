@@ -43,7 +43,7 @@ def test_core_imports_only_allowlisted_modules_without_io() -> None:
 
 @pytest.mark.thorough
 def test_step_imports_no_cli_or_simulator_dependencies() -> None:
-    step = "guards.__main__, guards.start, guards.runner.remediator, guards.talos.client"
+    step = "guards.__main__, guards.start, guards.runner.remediator, guards.talos.client, guards.kube.api.transport"
     loaded = set(python("-c", f"import sys, {step}; print(*sys.modules)").stdout.split())
     assert {"guards.steps", "guards.talos.client", "urllib3"} <= loaded
     assert not loaded & {"hera", "typer", "rich", "kubernetes", "pathspec", "workflows", "guards.simulator"}
@@ -70,6 +70,36 @@ def test_watch_only_step_does_not_import_remediation_code() -> None:
 def test_step_entry_point_imports_no_heavy_libraries_so_signal_handlers_are_installed_early() -> None:
     probe = "import sys, guards.__main__; print(*sys.modules)"
     assert set(python("-c", probe).stdout.split()) & {"guards", "urllib3", "pydantic"} == {"guards"}
+
+
+def _loaded_by(code: str) -> set[str]:
+    probe = f"import atexit, sys; atexit.register(lambda: print(*sys.modules)); {code}"
+    return set(python("-c", probe).stdout.splitlines()[-1].split())
+
+
+NOT_FOR_A_SIMULATION = {
+    "guards.checks.linstor.controller",
+    "guards.kube.api.transport",
+    "guards.runner.backstop",
+    "rich",
+    "workflows.connect.connection",
+    "workflows.live.run",
+    "workflows.submission.workflow",
+}
+
+
+@pytest.mark.thorough
+def test_rehearsal_loads_nothing_that_only_a_real_cluster_or_a_terminal_needs() -> None:
+    loaded = _loaded_by("from workflows.__main__ import main; sys.argv[1:] = ['rehearse', 'converged']; main()")
+    assert "guards.steps" in loaded
+    assert not loaded & {*NOT_FOR_A_SIMULATION, "hera", "urllib3", "ssl"}
+
+
+@pytest.mark.thorough
+def test_simulate_loads_nothing_that_only_a_real_cluster_or_a_terminal_needs() -> None:
+    loaded = _loaded_by("from workflows import simulate; simulate('rollout.yaml', changed=[])")
+    assert "workflows.exporter.files" in loaded
+    assert not loaded & {*NOT_FOR_A_SIMULATION, "typer"}
 
 
 @pytest.mark.thorough
