@@ -454,24 +454,31 @@ class Snapshot(Memoizing):
     def machines_in_pool(self, pool: Pool) -> tuple[Machine, ...]:
         return self._by_pool.get((pool.scope, pool.name), ())
 
+    def find_machine(self, name: str) -> Machine | None:
+        return self._by_name.get(name)
+
     @cached_property
     def server_time(self) -> datetime:
         """Return the time of this poll on the API server's clock, which the objects' timestamps use."""
         return self.taken_at + self.server_clock_offset
 
     @cached_property
+    def _by_name(self) -> dict[str, Machine]:
+        return {machine.name: machine for machine in self.machines}
+
+    @cached_property
     def _by_scope(self) -> dict[Scope, tuple[Machine, ...]]:
-        return _group_machines(self.machines, attrgetter("scope"))
+        return group_machines(self.machines, attrgetter("scope"))
 
     @cached_property
     def _by_pool(self) -> dict[tuple[Scope, str], tuple[Machine, ...]]:
-        return _group_machines(self.machines, attrgetter("scope", "pool"))
+        return group_machines(self.machines, attrgetter("scope", "pool"))
 
 
 Key = TypeVar("Key")
 
 
-def _group_machines(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
+def group_machines(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
     groups: dict[Key, list[Machine]] = {}
     for value, adjacent in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
         groups.setdefault(value, []).extend(adjacent)

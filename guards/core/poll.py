@@ -7,7 +7,7 @@ server's, `Snapshot.server_time`. Use `timestamp_age` for those.
 """
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from itertools import chain
 from typing import Any
@@ -49,7 +49,8 @@ class Poll(Memoizing):
     @cached_property
     def run_started_at(self) -> datetime:
         """Return when the run started, on the API server's clock."""
-        return self.run_state.started_at + self.snapshot.server_clock_offset
+        # A restored time has pydantic's time zone, and times in different zones are slow to compare.
+        return self.run_state.started_at.astimezone(UTC) + self.snapshot.server_clock_offset
 
     @cached_property
     def scopes(self) -> tuple[Scope, ...]:
@@ -184,14 +185,16 @@ class Poll(Memoizing):
         """
         if all(getattr(self.run_state, name) is value for name, value in changes.items()):
             return self
-        poll = self.with_other_run_state(replace(self.run_state, **changes))
-        poll.memoized_results.update(self.memoized_results)
-        return poll
+        return self._copy(replace(self.run_state, **changes), keeps_results=True)
 
     def with_other_run_state(self, run_state: RunState) -> "Poll":
-        """Return a copy of this poll with another run state. It keeps only what was computed without the run state."""
+        """Return a copy of this poll with another run state. If that differs, the rules are evaluated again."""
+        return self._copy(run_state, keeps_results=bool(self.memoized_results) and run_state == self.run_state)
+
+    def _copy(self, run_state: RunState, *, keeps_results: bool) -> "Poll":
         poll = Poll(self.snapshot, run_state, self.parameters)
-        vars(poll).update(scopes=self.scopes, pools=self.pools, machines=self.machines)
+        results = self.memoized_results.copy() if keeps_results else {}
+        vars(poll).update(scopes=self.scopes, pools=self.pools, machines=self.machines, memoized_results=results)
         return poll
 
 

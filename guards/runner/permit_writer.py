@@ -79,8 +79,9 @@ class PermitWriter:
 
     def _require_the_lease(self, *, grants_or_renews: bool) -> None:
         """Raise LeaseLost without the Lease. Withhold a grant or renewal if another pod of this run has written it."""
-        is_unchanged = self.lock.confirm_unchanged()
-        if grants_or_renews and not is_unchanged:
+        if not grants_or_renews:
+            self.lock.require_holder()
+        elif not self.lock.confirm_unchanged():
             raise PermitWithheld("another process of this run has just written the Lease")
 
     def _require_safe(self, poll: Poll, new_gate: Gate, permit: Permit) -> None:

@@ -375,8 +375,9 @@ class _MachineAbsences:
         if snapshot.taken_at == self._counted_at:
             return
         self._counted_at = snapshot.taken_at
-        present = {machine.uid for machine in snapshot.machines}
-        absent = {record.machine_uid for record in lease_state.remediations} - present
+        absent = {record.machine_uid for record in lease_state.remediations}
+        if absent:
+            absent -= {machine.uid for machine in snapshot.machines}
         self._by_uid = {uid: extend_streak(self._by_uid.get(uid), snapshot.taken_at) for uid in absent}
 
     def gone_uids(self, poll: Poll) -> list[str]:

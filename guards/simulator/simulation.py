@@ -62,6 +62,11 @@ class _CachedObject(NamedTuple):
     body: Object
 
 
+class _CachedList(NamedTuple):
+    change_count: int
+    items: list[Object]
+
+
 class Simulation(World):
     """A simulated management cluster and its clock. Its controllers run whenever the caller waits on the clock.
 
@@ -91,6 +96,7 @@ class Simulation(World):
         """Whether clients get the cached objects instead of copies. That is faster, but they must not change them."""
         self._watched: dict[str, Kind] = {}
         self._render_cache: dict[str, _CachedObject] = {}  # by UID
+        self._list_cache: dict[tuple[str, str, str], _CachedList] = {}  # by kind, version and label selector
 
         super().__init__(**world_options)
         self.rbac_provider = self.provider  # the `controlPlaneProvider` for which the Role was exported
@@ -131,6 +137,7 @@ class Simulation(World):
         """Switch the version at which Cluster API's own kinds are served (v1beta2 or v1beta1)."""
         self.capi_version = api
         self._render_cache.clear()
+        self._list_cache.clear()
         self.resync()
 
     def upgrade_provider(self) -> None:
@@ -159,8 +166,13 @@ class Simulation(World):
 
     def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._admit_request("list", kind, namespace)
-        records = sorted(_select(self.records_of_kind(kind.name), labels), key=attrgetter("name"))
-        return [read(self._render_at_version(record, version)) for record in records]
+        key, change_count = (kind.name, version, labels), self.change_counts[kind.name]
+        cached = self._list_cache.get(key)
+        if cached is None or cached.change_count != change_count or not self.shares_objects:
+            records = sorted(_select(self.records_of_kind(kind.name), labels), key=attrgetter("name"))
+            cached = _CachedList(change_count, [self._render_at_version(record, version) for record in records])
+            self._list_cache[key] = cached
+        return [read(item) for item in cached.items]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         self._count_request()

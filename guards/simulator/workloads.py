@@ -41,10 +41,12 @@ class SimulatedWorkloads:
         if kind_name not in _NODE_NAME_FIELDS:
             return
         field, _, value = fields.partition("=")
-        is_for_one_node = field == _NODE_NAME_FIELDS[kind_name]
-        for machine in self._world.machines():
+        machines = self._world.machines()
+        if field == _NODE_NAME_FIELDS[kind_name]:
+            machines = [machine for machine in machines if machine.hostname == value]
+        for machine in machines:
             node = machine.node
-            if node is None or node.removed or (is_for_one_node and node.name != value):
+            if node is None or node.removed:
                 continue
             if kind_name == "Node":
                 yield _render_node(node)

@@ -56,7 +56,7 @@ def propose(client: Client, target: Target) -> Proposal:
         raise CommandError(Exit.REFUSED, Result.failed(Exit.REFUSED, *refusals).sentence)
 
     name = target.parameters.replace_machine
-    machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
+    machine = poll.snapshot.find_machine(name)
     if machine is None or machine.deleting_since:
         return Proposal(target, None, (f"{name} has been deleted already. The run only finishes its replacement.",))
 

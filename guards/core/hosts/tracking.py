@@ -130,11 +130,10 @@ def with_departures(poll: Poll) -> Poll:
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
     """Return the hosts that are still to be tracked, updated with what has become of their Machines."""
-    machines_by_name = {machine.name: machine for machine in poll.snapshot.machines}
     occupied_servers = {machine.server_name for machine in poll.snapshot.machines}
     tracked = {}
     for server_name, host in hosts.items():
-        if machine := machines_by_name.get(host.machine_name):
+        if machine := poll.snapshot.find_machine(host.machine_name):
             tracked[server_name] = _update_occupied_host(poll, host, machine)
         elif server_name not in occupied_servers and _is_worth_tracking(poll, host):
             tracked[server_name] = _update_vacated_host(poll, host)

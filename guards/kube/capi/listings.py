@@ -57,7 +57,7 @@ class ObjectCache:
     def fetch_one(self, kind: Kind, name: str, parse: ObjectParser[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
-        return _parse_object(parse, item, read_api_version(item, kind))
+        return self.parse_if_changed(kind, item, lambda: _parse_object(parse, item, read_api_version(item, kind)))
 
     def parse_if_changed(self, kind: Kind, item: Object, parse: Callable[[], T]) -> T:
         """Return `parse()`, or its last result for this kind if `item` is the same as it was then."""

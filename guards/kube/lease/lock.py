@@ -172,6 +172,12 @@ class LeaseLock:
         self._reread()
         return bool(old_version) and self._known_resource_version() == old_version
 
+    def require_holder(self) -> None:
+        """Raise `LeaseLost` if this run no longer holds the Lease. Its state is parsed only if it has changed."""
+        lease = self._read()
+        if lease is None or lease != self._lease:
+            self._adopt_if_held(lease)
+
     def _known_resource_version(self) -> str:
         """Return the resourceVersion of the Lease as last read or written. Empty if it was never held."""
         if self._lease is None:
@@ -228,7 +234,9 @@ class LeaseLock:
 
     def _reread(self) -> None:
         """Reread the Lease after a conflict or before an action. Raise `LeaseLost` if this run no longer holds it."""
-        lease = self._read()
+        self._adopt_if_held(self._read())
+
+    def _adopt_if_held(self, lease: Object | None) -> None:
         if lease is None:
             raise LeaseLost(self._mark_lost("was deleted"))
         holder = read_holder(lease)

@@ -137,7 +137,7 @@ class MomentRecorder:
         machines = self._world.machines()
         # Most events change no Machine. Apart from the true state of its Node, a change gives it a new version.
         serving_nodes = [each.node is not None and each.node.is_serving for each in machines]
-        versions = (serving_nodes, [each.resource_version for each in machines])
+        versions = (serving_nodes, self._world.change_counts["Machine"])
         if versions == self._last_versions:
             return
 

@@ -11,8 +11,8 @@ use the permit for w-2 instead. So w-1 is held, unless the `delete-machine` anno
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
+from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Machine, Pool
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll, is_available
@@ -53,8 +53,7 @@ def find_maintenance_blockers(poll: Poll, pool: Pool, removal: Removal) -> list[
 
 def machines_in_maintenance(machines: Iterable[Machine]) -> list[Machine]:
     """Return the machines under maintenance. A mark cannot stop a removal that has begun."""
-    marked = [machine for machine in exclude_deleting(machines) if machine.maintenance_annotations]
-    return [machine for machine in marked if not machine.is_leaving_etcd]
+    return [machine for machine in machines if machine.maintenance_annotations and not is_departing(machine)]
 
 
 def maintenance_finding(poll: Poll, machines: Sequence[Machine]) -> Finding:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.conditions.successors import find_creation_blockers
-from guards.core.gate.machines.accounting import is_gate_open, machines_in_set, usable_permits
+from guards.core.gate.machines.accounting import is_gate_open, living_machines_in_set, usable_permits
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.named import (
     is_on_delete,
@@ -24,7 +24,6 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.machines.tracking import tracked_records
-from guards.core.gate.replacements.hooks import find_machine
 from guards.core.gate.replacements.records import other_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, is_state_unknown
@@ -85,7 +84,7 @@ def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
     if named_machine(poll) or started_replacement(poll):
         return
     if pin and pin.pool_key:
-        if find_machine(poll, name) and not own_go_aheads(poll):
+        if poll.snapshot.find_machine(name) and not own_go_aheads(poll):
             yield _refusal(
                 f"{name} has a new UID, so it may be another machine", commands.inspect_machines_remedy(poll)
             )
@@ -149,7 +148,7 @@ def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
     if max(len(machines), sum(machine_set.replicas for machine_set in pool.machine_sets)) > pool.replicas:
         return True
     own_sets = [machine_set for machine_set in pool.machine_sets if machine_set.uid == machine.machine_set_uid]
-    return any(len(exclude_deleting(machines_in_set(poll.snapshot, pool, own))) > own.replicas for own in own_sets)
+    return any(len(living_machines_in_set(poll.snapshot, pool, own)) > own.replicas for own in own_sets)
 
 
 def _control_plane_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:

@@ -40,13 +40,17 @@ def is_stable(machine: Machine, poll: Poll) -> bool:
     return is_available(machine) and is_past_min_ready(machine) and ready_condition_age(machine, poll) >= _STABLE_AFTER
 
 
+def unstable_machines(poll: Poll) -> tuple[Machine, ...]:
+    """Return the snapshot's machines that are not stable. No other machine is leaving, updating, starting or down."""
+    return poll.memoize(_find_unstable_machines)
+
+
+def _find_unstable_machines(poll: Poll) -> tuple[Machine, ...]:
+    return tuple(machine for machine in poll.snapshot.machines if not is_stable(machine, poll))
+
+
 def unstable_uids(poll: Poll) -> frozenset[str]:
-    """Return the UIDs of the snapshot's machines that are not stable."""
-    return poll.memoize(_find_unstable_uids)
-
-
-def _find_unstable_uids(poll: Poll) -> frozenset[str]:
-    return frozenset(machine.uid for machine in poll.snapshot.machines if not is_stable(machine, poll))
+    return frozenset(machine.uid for machine in unstable_machines(poll))
 
 
 def is_down(machine: Machine, poll: Poll) -> bool:
@@ -125,7 +129,7 @@ def spec_applied_at(machine: Machine) -> datetime:
 def time_until_health_change(poll: Poll) -> timedelta:
     """Return the time until the next machine is reclassified as stable, down or broken just by time passing."""
     times_left = []
-    for machine in poll.snapshot.machines:
+    for machine in unstable_machines(poll):
         threshold = _STABLE_AFTER if is_available(machine) else DOWN_AFTER
         times_left.append(threshold - ready_condition_age(machine, poll))
         if is_settling_after_update(machine, poll):

@@ -128,11 +128,11 @@ def _returned_just_before_run(poll: Poll, machine: Machine, record: Replacement)
     wiped_at = record.removal_started_at
     if ready_at is None or wiped_at is None:
         return False
-    if not is_available(machine) or machine.name == record.successor_name:
+    returned_before_run = wiped_at < ready_at < poll.run_started_at
+    if not returned_before_run or not is_available(machine) or machine.name == record.successor_name:
         return False
     existed_at_wipe = machine.created_at < wiped_at
-    returned_before_run = wiped_at < ready_at < poll.run_started_at
-    return existed_at_wipe and returned_before_run and not has_recovered(poll, machine)
+    return existed_at_wipe and not has_recovered(poll, machine)
 
 
 def _unconfirmed_records(poll: Poll) -> list[Replacement]:

@@ -9,7 +9,12 @@ set to 2, so the permit has `min_replicas=2` and the loss is `HEALTHY`. If one o
 A *spare* removal is expected to take only machines that the pool does not rely on: unavailable or surplus ones.
 """
 
-from guards.core.gate.machines.accounting import count_stable_machines, machines_in_set, scale_down_needs_permit
+from guards.core.gate.machines.accounting import (
+    count_stable_machines,
+    living_machines_in_set,
+    machines_in_set,
+    scale_down_needs_permit,
+)
 from guards.core.gate.machines.health import is_stable
 from guards.core.gate.machines.order import (
     count_deleted_first,
@@ -94,7 +99,7 @@ def _predict_for_rollout(poll: Poll, pool: Pool, old_sets: list[MachineSet]) -> 
 
 def _predict_for_old_set(poll: Poll, pool: Pool, machine_set: MachineSet, available_to_take: int) -> Removal | None:
     """Return the removal of the MachineSet's unavailable machines plus `available_to_take` more, or None."""
-    machines = exclude_deleting(machines_in_set(poll.snapshot, pool, machine_set))
+    machines = living_machines_in_set(poll.snapshot, pool, machine_set)
     working_count = len(machines) - _count_down_deleted_first(poll, pool, machines)
     wanted_replicas = max(0, working_count - available_to_take)
     min_replicas = max(wanted_replicas, machine_set.replicas - _max_removals_per_write(pool))
@@ -168,7 +173,7 @@ def _find_surplus_in_old_set(poll: Poll, pool: Pool) -> tuple[MachineSet, int] |
     for machine_set in pool.machine_sets:
         if not machine_set.is_outdated or machine_set.replicas <= pool.replicas:
             continue
-        machines = exclude_deleting(machines_in_set(poll.snapshot, pool, machine_set))
+        machines = living_machines_in_set(poll.snapshot, pool, machine_set)
         # An unavailable machine keeps the controller from adding the rollout's machine to the write.
         min_replicas = len(machines) - max(1, _count_available_to_take(poll, pool))
         takes_only_surplus = pool.replicas <= min_replicas < machine_set.replicas
@@ -188,7 +193,7 @@ def _build_removal(poll: Poll, pool: Pool, machine_set: MachineSet, min_replicas
     For example, a set has four Machines, but an earlier write has already lowered it to 3 replicas. Lowering it to 2
     then removes the second Machine in deletion order, because the first goes anyway.
     """
-    set_machines = exclude_deleting(machines_in_set(poll.snapshot, pool, machine_set))
+    set_machines = living_machines_in_set(poll.snapshot, pool, machine_set)
     machines = sort_by_deletion_order(poll.snapshot, pool, set_machines)
     already_removed = max(0, len(machines) - machine_set.replicas)  # an earlier write has lowered the replicas
     total_removed = max(0, len(machines) - min_replicas)
@@ -221,7 +226,7 @@ def _build_spare_removal(poll: Poll, pool: Pool, machine_set: MachineSet, min_re
 
     Its loss is the highest among the machines that the MachineSet might pick.
     """
-    machines = exclude_deleting(machines_in_set(poll.snapshot, pool, machine_set))
+    machines = living_machines_in_set(poll.snapshot, pool, machine_set)
     count = len(machines) - min_replicas
     if count <= 0:  # it only drops replicas that have no Machine
         return _build_removal(poll, pool, machine_set, min_replicas, Loss.NOTHING)
@@ -232,7 +237,7 @@ def _build_spare_removal(poll: Poll, pool: Pool, machine_set: MachineSet, min_re
     return _build_removal(poll, pool, machine_set, min_replicas, loss)
 
 
-def _machines_at_risk(poll: Poll, pool: Pool, machines: list[Machine], count: int) -> tuple[Machine, ...]:
+def _machines_at_risk(poll: Poll, pool: Pool, machines: tuple[Machine, ...], count: int) -> tuple[Machine, ...]:
     """Return the machines that a MachineSet might pick when it deletes `count` of them."""
     ranked = sort_by_deletion_order(poll.snapshot, pool, machines)
     # Unavailable machines can tie in the deletion order, so any of them may be the one that goes.
@@ -243,7 +248,7 @@ def _machines_at_risk(poll: Poll, pool: Pool, machines: list[Machine], count: in
     return at_risk
 
 
-def _count_down_deleted_first(poll: Poll, pool: Pool, machines: list[Machine]) -> int:
+def _count_down_deleted_first(poll: Poll, pool: Pool, machines: tuple[Machine, ...]) -> int:
     """Count the machines that are unavailable for good, and that the MachineSet is certain to remove first."""
     down = {machine.uid for machine in machines if classify_loss(poll, machine) is not Loss.HEALTHY}
     return count_deleted_first(poll.snapshot, pool, machines, down)

@@ -11,8 +11,7 @@ an available machine, so its regular passes lower nothing. Its rule for a stuck 
 
 from dataclasses import dataclass
 
-from guards.core.gate.machines.accounting import machines_in_set
-from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.accounting import living_machines_in_set
 from guards.core.model import MachineSet, Pool, Snapshot
 from guards.shared.values import Ready
 
@@ -69,7 +68,7 @@ def predict_scale_downs(snapshot: Snapshot, pool: Pool) -> dict[str, int]:
 
 
 def _count_machines(snapshot: Snapshot, pool: Pool, machine_set: MachineSet) -> _SetCounts:
-    machines = exclude_deleting(machines_in_set(snapshot, pool, machine_set))
+    machines = living_machines_in_set(snapshot, pool, machine_set)
     available = sum(machine.available_status is Ready.TRUE for machine in machines)
     return _SetCounts(machine_set.uid, replicas=machine_set.replicas, machines=len(machines), available=available)
 

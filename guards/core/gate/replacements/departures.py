@@ -19,7 +19,6 @@ from guards.core.gate.replacements.hooks import (
     configured_hooks,
     find_before_machine_run,
     find_hook_run_in_round,
-    find_machine,
     has_finished_after_hooks,
     has_succeeded_for,
 )
@@ -86,7 +85,8 @@ def _may_need_new_hooks(poll: Poll, record: Replacement, previous: Replacement) 
 
     # A second removal has begun, which takes the successor. If that was never Ready, its hooks have nothing to clean
     # up. But if it disappeared between two polls without a permit, it may have become Ready unseen.
-    vanished_unseen = previous.permitted_departure is None and find_machine(poll, record.removed_machine_name) is None
+    is_gone = poll.snapshot.find_machine(record.removed_machine_name) is None
+    vanished_unseen = previous.permitted_departure is None and is_gone
     return previous.successor_was_ready or vanished_unseen
 
 
@@ -94,7 +94,7 @@ def _find_started_departure(poll: Poll, record: Replacement, saved: Departure | 
     """Return the departure of the machine whose removal or in-place update has begun, if there is one."""
     machine_name = record.removed_machine_name
     if record.is_in_place:  # the machine is its own successor
-        machine = find_machine(poll, record.successor_name)
+        machine = poll.snapshot.find_machine(record.successor_name)
         if machine and _has_update_begun(machine, saved):
             machine_name = machine.name
 
@@ -146,7 +146,7 @@ def _is_about_to_go(poll: Poll, pool: Pool, name: str) -> bool:
 def build_departure(poll: Poll, name: str) -> Departure:
     """Return the input of a Machine's hooks: its Node, addresses and version, and the `beforeMachine` results."""
     results = _before_machine_results(poll, name)
-    machine = find_machine(poll, name)
+    machine = poll.snapshot.find_machine(name)
     if machine is None:
         return Departure(machine_name=name, before_hook_results=results)
     return Departure(

@@ -189,7 +189,7 @@ def find_update_marker(poll: Poll, name: str) -> str:
 
     A round stores the value when it calls hooks. It is empty if the Machine is gone or has never been updated.
     """
-    machine = find_machine(poll, name)
+    machine = poll.snapshot.find_machine(name)
     return update_marker(machine) if machine else ""
 
 
@@ -208,11 +208,7 @@ def pending_hook_waits(hooks: Mapping[Phase, tuple[str, ...]]) -> Iterator[Wait]
 
 def find_successor(poll: Poll, record: Replacement) -> Machine | None:
     """Return the new Machine of a replacement, or None if it does not exist."""
-    return find_machine(poll, record.successor_name)
-
-
-def find_machine(poll: Poll, name: str) -> Machine | None:
-    return next((machine for machine in poll.snapshot.machines if machine.name == name), None)
+    return poll.snapshot.find_machine(record.successor_name)
 
 
 def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = ()) -> Wait:

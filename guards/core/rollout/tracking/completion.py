@@ -181,6 +181,10 @@ def _collect_reasons(snapshot: Snapshot, pool: Pool) -> list[str]:
 
 def _unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are unavailable, or still within minReadySeconds."""
+    return snapshot.memoize_for(pool, _find_unsettled_machines)
+
+
+def _find_unsettled_machines(snapshot: Snapshot, pool: Pool) -> list[Machine]:
     machines = snapshot.machines_in_pool(pool)
     available_uids = find_available_uids(snapshot)
     return [machine for machine in machines if not (machine.uid in available_uids and is_past_min_ready(machine))]
@@ -214,7 +218,8 @@ def _sort_stuck_first(snapshot: Snapshot, pools: Iterable[Pool]) -> list[Pool]:
         else:
             queued.append(pool)
 
-    in_progress.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_machine_change_time(snapshot, pool)))
+    if len(in_progress) > 1:  # the key goes through all machines of a pool
+        in_progress.sort(key=lambda pool: (pool.scope is Scope.WORKERS, _last_machine_change_time(snapshot, pool)))
     return [*in_progress, *queued]
 
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate.machines.etcd_evidence import has_talos_control_plane, objections_of_members
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.health import is_down, unstable_uids
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -60,7 +60,8 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan, *, active: bool) 
     """
     pool = pool_plan.pool
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    for machine in machines:
+    unstable = unstable_uids(poll)
+    for machine in (each for each in machines if each.uid in unstable):
         if not machine.outdated_reasons and len(machines) <= pool.replicas:
             continue  # the controller has no reason to remove it, even with a mark
         if not _is_unattended_failure(poll, pool, machine):

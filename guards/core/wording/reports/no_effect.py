@@ -33,7 +33,7 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
     """Return why the run does not replace the named machine. Empty if it may."""
     if not poll.parameters.enforce:
         return "a run in watch mode replaces no machine"
-    machine = next((machine for machine in poll.snapshot.machines if machine.name == name), None)
+    machine = poll.snapshot.find_machine(name)
     if machine is None:
         return "no gated pool of this Cluster has such a Machine"
     if machine not in poll.machines:

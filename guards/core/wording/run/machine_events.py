@@ -83,7 +83,8 @@ def machine_change_events(
         if name not in after:
             yield MachineChanged(at, name, MachineState.ABSENT, previous.scope, previous.pool)
     for name, current in after.items():
-        yield from _changes_of_machine(at, name, before.get(name), current)
+        if current != before.get(name):
+            yield from _changes_of_machine(at, name, before.get(name), current)
 
 
 def _changes_of_machine(
