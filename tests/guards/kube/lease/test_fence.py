@@ -212,18 +212,27 @@ def test_two_processes_of_one_run_detect_each_others_writes_to_the_lease(bench: 
     ],
     ids=["emptied", "taken", "deleted"],
 )
+@pytest.mark.parametrize("check", ["confirm_unchanged", "require_holder"])
 def test_lease_loss_reports_whether_released_taken_or_deleted(
-    bench: Bench, world: Simulation, change: dict[str, Any] | None, told: str
+    bench: Bench, world: Simulation, change: dict[str, Any] | None, told: str, check: str
 ) -> None:
     mine = holding(bench)
+    getattr(mine, check)()
     if change is None:
         extra_faults.drop_lease(world, LEASE_NAME)
     else:
         faults.edit_lease(world, LEASE_NAME, **change)
     with pytest.raises(LeaseLost, match=f"Lease {LEASE_NAME} {told}"):
-        mine.confirm_unchanged()
+        getattr(mine, check)()
     assert mine.lost_reason == f"Lease {LEASE_NAME} {told}"
     assert mine.is_held is False
+
+
+def test_holder_check_learns_what_another_process_of_the_run_has_written(bench: Bench) -> None:
+    first, second = holding(bench), holding(bench)
+    second.write(LeaseState(last_run=outcome(3)))
+    first.require_holder()
+    assert first.lease_state == LeaseState(last_run=outcome(3))
 
 
 def test_lost_lease_is_never_reacquired(bench: Bench, world: Simulation) -> None:
