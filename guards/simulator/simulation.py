@@ -21,7 +21,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar
 
-from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, Kind, pluralize_kind
+from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, ROLLOUT_PERMIT, Kind, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.kube.rbac import RUN_RULES, RbacRule, cluster_rbac_rules, rbac_rules_for
@@ -95,6 +95,7 @@ class Simulation(World):
         self.shares_objects = False
         """Whether clients get the cached objects instead of copies. That is faster, but they must not change them."""
         self._watched: dict[str, Kind] = {}
+        self._is_woken = False
         self._render_cache: dict[str, _CachedObject] = {}  # by UID
         self._list_cache: dict[tuple[str, str, str], _CachedList] = {}  # by kind, version and label selector
 
@@ -118,7 +119,7 @@ class Simulation(World):
         """Advance the simulation by up to `seconds`. Return early with the watched kinds that changed."""
 
         def has_watch_event() -> bool:
-            return self.reachable and not self.changed.isdisjoint(self._watched)
+            return self.reachable and (self._is_woken or not self.changed.isdisjoint(self._watched))
 
         self.advance(seconds, has_watch_event)
         if self.wait_lag_seconds:
@@ -126,8 +127,15 @@ class Simulation(World):
         if not self.reachable:
             return frozenset()
         changed_kinds = frozenset(kind for name, kind in self._watched.items() if name in self.changed)
+        if self._is_woken:
+            changed_kinds |= {ROLLOUT_PERMIT}
         self.changed.clear()
+        self._is_woken = False
         return changed_kinds
+
+    def wake(self) -> None:
+        """End the current or the next `wait`, which reports the RolloutPermit as changed, as the real client does."""
+        self._is_woken = True
 
     def resync(self) -> None:
         """Mark every watched kind as changed, because a reconnected watch may have missed events."""

@@ -63,7 +63,7 @@ def start_check_monitor(surroundings: SimulatedEnvironment, parameters: Paramete
     """Start evaluating the run's health checks, and return the monitor that holds their results."""
     world = surroundings.world
     evaluators = {check: partial(_evaluate_check, surroundings, check) for check in parameters.checks}
-    monitor = CheckMonitor(evaluators, world, world.resync)
+    monitor = CheckMonitor(evaluators, world, world.wake)
 
     def evaluate_all() -> None:
         for check in evaluators:
@@ -81,7 +81,7 @@ def start_workload_monitor(
     if not parameters.compares_workloads:
         return None
     world = surroundings.world
-    monitor = WorkloadMonitor(surroundings.workload_sessions(), parameters, world, world.resync)
+    monitor = WorkloadMonitor(surroundings.workload_sessions(), parameters, world, world.wake)
     _repeat_while_running(world, pod, monitor.refresh)
     return monitor
 

@@ -16,6 +16,7 @@ from guards.kube.access import (
     MACHINE,
     MACHINE_DEPLOYMENT,
     MACHINE_HEALTH_CHECK,
+    ROLLOUT_PERMIT,
     TALOS_CONFIG,
     WORKFLOW,
     Kind,
@@ -117,6 +118,33 @@ def test_simulator_wait_returns_early_only_when_a_watched_kind_changes() -> None
     faults.delete(simulation, f"{WORKERS}-1")
     assert simulation.wait(30) == {MACHINE_DEPLOYMENT}
     assert (simulation.now() - began).total_seconds() < 40
+
+
+def test_wake_ends_one_wait_and_reports_only_the_rollout_permit() -> None:
+    simulation = Simulation(timings=LAB)
+    simulation.watch([MACHINE], NAMESPACE, CLUSTER_LABEL)
+    began = simulation.now()
+    simulation.at(10, simulation.wake)
+    assert simulation.wait(30) == {ROLLOUT_PERMIT}
+    assert (simulation.now() - began).total_seconds() < 11
+    assert simulation.wait(30) == frozenset()
+
+
+@pytest.mark.thorough
+def test_shared_lists_follow_every_change_of_their_objects() -> None:
+    shared, copying = Simulation(timings=LAB), Simulation(timings=LAB)
+    shared.shares_objects = True
+    seen = []
+    for second in range(300):
+        for simulation in (shared, copying):
+            if second == 1:
+                faults.delete(simulation, f"{WORKERS}-1")
+            if second == 290:
+                simulation.serve_capi_version("v1beta1")
+            simulation.advance(1)
+        seen.append(listed(shared, MACHINE))
+        assert seen[-1] == listed(copying, MACHINE)
+    assert f"{WORKERS}-1" not in [each["metadata"]["name"] for each in seen[-1]]
 
 
 def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_it_ends() -> None:

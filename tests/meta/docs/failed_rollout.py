@@ -87,7 +87,7 @@ def new_installation() -> Iterator[Homelab]:
     workloads, monitors = WorkloadCluster(cluster), []
 
     def start_monitor(parameters: Parameters) -> WorkloadMonitor:
-        monitors[:] = [WorkloadMonitor(partial(nullcontext, workloads), parameters, cluster, cluster.resync)]
+        monitors[:] = [WorkloadMonitor(partial(nullcontext, workloads), parameters, cluster, cluster.wake)]
         return monitors[0]
 
     def refresh() -> None:
