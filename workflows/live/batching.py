@@ -24,6 +24,8 @@ MAX_SINGLE_GETS = 5
 _CLUSTER_LABELS = (CLUSTER_LABEL, f"{KEY_PREFIX}cluster")  # those that name an object's cluster
 _ALL_NAMESPACES = ""
 _EQUALITY = re.compile(r"[\w./-]+=[\w.-]*")
+_Groups = dict[tuple[str, str | None], list[Object]]
+"""Objects by namespace and cluster, so that no cluster searches those of the others. None without a cluster label."""
 
 
 def batching(client: ClientT, clusters: Collection[tuple[str, str]] = ()) -> ClientT:
@@ -44,6 +46,7 @@ class _BatchingClient:
         self.allowed = cache(client.allowed)
         self.discovered = cache(client.discovered)
         self._list_all_namespaces = cache(lambda kind, labels: client.list(kind, _ALL_NAMESPACES, labels, dict))
+        self._list_for_all = cache(self._list_and_group)
         self._objects: dict[tuple[Kind, str, str], Object] = {}  # by kind, namespace and name
         self._get_counts: Counter[tuple[Kind, str]] = Counter()  # by kind and namespace
         self._written: set[tuple[Kind, str, str]] = set()
@@ -100,20 +103,27 @@ class _BatchingClient:
         selector = _parse_selector(labels)
         cluster_label = next((key for key in _CLUSTER_LABELS if key in selector), "")
         is_shareable = not selector or selector.get(cluster_label) in self._cluster_names
-        objects = None
+        groups = None
         if self._has_several_clusters and is_shareable:
-            objects = self._list_for_all(kind, namespace, cluster_label)
+            is_cluster_wide = self._has_several_namespaces and kind != WORKFLOW  # all runs are in one namespace
+            groups = self._list_for_all(kind, _ALL_NAMESPACES if is_cluster_wide else namespace, cluster_label)
 
-        if objects is None:
+        if groups is None:
             return self._client.list(kind, namespace, labels, read)
-        return [read(manifest) for manifest in objects if _is_selected(manifest, namespace, selector)]
+        objects = groups.get((namespace, selector.get(cluster_label)), ())
+        return [read(manifest) for manifest in objects if selector.items() <= _labels(manifest).items()]
 
-    def _list_for_all(self, kind: Kind, namespace: str, cluster_label: str) -> builtins.list[Object] | None:
-        """Return the objects of this kind for all clusters, as `_list_once` does."""
-        if self._has_several_namespaces and kind != WORKFLOW:  # the runs of all clusters are in one namespace
-            namespace = _ALL_NAMESPACES
+    def _list_and_group(self, kind: Kind, namespace: str, cluster_label: str) -> _Groups | None:
+        """Return the objects of this kind for all clusters, or None as `_list_once` does."""
         labels = f"{cluster_label} in ({','.join(self._cluster_names)})" if cluster_label else ""
-        return self._list_once(kind, namespace, labels)
+        objects = self._list_once(kind, namespace, labels)
+        if objects is None:
+            return None
+        groups: _Groups = {}
+        for manifest in objects:
+            key = manifest["metadata"].get("namespace"), _labels(manifest).get(cluster_label)
+            groups.setdefault(key, []).append(manifest)
+        return groups
 
     def _list_once(self, kind: Kind, namespace: str, labels: str) -> builtins.list[Object] | None:
         """Return the objects of one cached list request.
@@ -139,9 +149,5 @@ def _parse_selector(labels: str) -> dict[str, str]:
     return selector
 
 
-def _is_selected(manifest: Object, namespace: str, selector: dict[str, str]) -> bool:
-    metadata = manifest["metadata"]
-    if metadata.get("namespace") != namespace:
-        return False
-    labels = metadata.get("labels") or {}
-    return all(labels.get(key) == value for key, value in selector.items())
+def _labels(manifest: Object) -> dict[str, str]:
+    return manifest["metadata"].get("labels") or {}

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,7 +10,7 @@ from guards.kube.access import LEASE, MACHINE, SECRET, Kind
 from guards.kube.errors import Forbidden, NotFound
 from guards.kube.ports import Object
 from guards.shared.naming import CLUSTER_LABEL
-from workflows.live.batching import MAX_SINGLE_GETS, batching
+from workflows.live.batching import MAX_SINGLE_GETS, _labels, batching
 
 NAMES = [f"c{number}" for number in range(20)]
 
@@ -81,6 +82,24 @@ def test_clusters_share_a_list() -> None:
     for name in NAMES:
         assert client.list(MACHINE, "default", f"{CLUSTER_LABEL}={name}", dict) == [stored(name)]
     assert len(server.requests) == 1
+
+
+def test_no_cluster_searches_the_objects_of_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("workflows.live.batching._labels", labels := Mock(wraps=_labels))
+    client = batched(Server())
+    for name in NAMES:
+        client.list(MACHINE, "default", f"{CLUSTER_LABEL}={name}", dict)
+    assert labels.call_count == 2 * len(NAMES)
+
+
+def test_shared_list_is_filtered_by_namespace_and_by_every_label() -> None:
+    client = batching(server := Server(), [("default", "c1"), ("other", "c1")])  # type: ignore[type-var]
+    assert client.list(MACHINE, "default", f"{CLUSTER_LABEL}=c1", dict) == [stored("c1")]
+    assert client.list(MACHINE, "other", f"{CLUSTER_LABEL}=c1", dict) == []
+    assert client.list(MACHINE, "default", f"{CLUSTER_LABEL}=c1,pool=a", dict) == []
+    assert client.list(MACHINE, "default", "", dict) == [stored(name) for name in NAMES]
+    assert client.list(MACHINE, "other", "", dict) == []
+    assert len(server.requests) == 2
 
 
 @pytest.mark.parametrize("term", ["completed!=true", "completed", "completed==true", "phase in (a,b)"])
