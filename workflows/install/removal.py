@@ -173,9 +173,10 @@ def _list_other_objects(client: Client, site: Site) -> list[ObjectReference]:
         runs += _list_runs_and_drills(client, site, cluster)
 
     existing = []
+    reader = batching(client)
     for reference in candidates:
         with suppress(NotServed):  # a kind that is not installed has no objects
-            if objects.get_if_exists(client, reference):
+            if objects.get_if_exists(reader, reference):
                 existing.append(reference)
     return list(dict.fromkeys([*existing, *runs]))
 

@@ -4,11 +4,13 @@ from unittest.mock import create_autospec
 
 import pytest
 
+from guards.kube.access import LEASE
 from guards.kube.api.client import Client
-from guards.kube.errors import Conflict
+from guards.kube.errors import Conflict, NotFound
 from guards.shared.naming import drill_metadata
 from tests.workflows.manifests.test_control_planes import site
 from workflows.install import removal
+from workflows.live.batching import MAX_SINGLE_GETS
 from workflows.terminal.problem import CommandError
 
 
@@ -49,3 +51,19 @@ def test_drill_of_a_namesake_in_another_namespace_is_kept():
     client = create_autospec(Client, instance=True)
     client.list.side_effect = list_workflows
     assert [drill.name for drill in removal._list_runs_and_drills(client, config, cluster)] == ["ours"]
+
+
+def test_objects_of_many_clusters_are_found_with_one_list(monkeypatch):
+    config = site()
+    clusters = [config.clusters[0].model_copy(update={"name": f"c{number}"}) for number in range(20)]
+    monkeypatch.setattr(removal.objects, "list_exported", lambda _: [])
+    lease = {"metadata": {"name": "capi-rollout-c19"}}
+    client = create_autospec(Client, instance=True)
+    client.discovered.return_value = LEASE
+    client.get.side_effect = NotFound("absent")
+    client.list.side_effect = lambda kind, *_: [lease] if kind == LEASE else []
+
+    found = removal._list_other_objects(client, config.model_copy(update={"clusters": tuple(clusters)}))
+    assert [reference.name for reference in found] == ["capi-rollout-c19"]
+    assert client.get.call_count == MAX_SINGLE_GETS
+    assert [call.args[0] for call in client.list.call_args_list].count(LEASE) == 1
