@@ -86,7 +86,8 @@ def apply_step(client: Client, facts: DoctorFacts, root: Path, kubeconfig: str |
     if existing_count:
         details.append(f"bring {format_count(existing_count, 'existing object')} in line with the files")
 
-    run = partial(_apply, client, facts, root / BUNDLE_FOLDER, kubeconfig)
+    exported_kinds = {reference.kind for reference in references}
+    run = partial(_apply, client, facts, root / BUNDLE_FOLDER, kubeconfig, exported_kinds)
     return InstallStep(f"Apply {root / BUNDLE_FOLDER} to the management cluster", run, tuple(details))
 
 
@@ -127,7 +128,7 @@ def _exists(client: Client, reference: objects.ObjectReference) -> bool:
         raise CommandError(error.exit, f"{error} Nothing was changed. Next: {advice}") from error
 
 
-def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | None) -> None:
+def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | None, exported_kinds: set[str]) -> None:
     """Build the kustomization in `folder`, and apply it.
 
     The RolloutPermit CRD and the gate come first, so that nothing can start a run unless they were applied.
@@ -144,6 +145,10 @@ def _apply(client: Client, facts: DoctorFacts, folder: Path, kubeconfig: str | N
         # Name the context that the operator has agreed to, because the kubeconfig's current context may have changed.
         connection_flags += ["--context", client.connection.context]
     apply = [*connection_flags, "apply", "-f", "-"]
+    if exported_kinds.issuperset(re.findall(r"(?m)^kind: (.*)", manifests)):
+        # kubectl would parse the server's schema again for each object that exists, which takes most of its time.
+        # Its built-in types give the same patch, but may be too old for another kind that the user has added.
+        apply.append("--openapi-patch=false")
     gate, others = _split_off_gate(manifests)
     if gate:
         _run_kubectl(apply, gate)

@@ -3,6 +3,7 @@
 import json
 import shutil
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -161,3 +162,14 @@ def test_nothing_that_starts_a_run_is_applied_before_the_gate(run, install, clus
     assert [{"Sensor", "CronWorkflow"} <= set(kinds) for kinds in others] == ([] if fails else [True])
     assert all(set(gate).isdisjoint(kinds) for kinds in others), "the gate is applied only once"
     assert not [request for request in cluster.seen if request.startswith("POST") and "/workflows" in request]
+
+
+@pytest.mark.parametrize(("kind", "reads_schema"), [("ConfigMap", False), ("Deployment", True)])
+def test_kubectl_reads_the_servers_schema_only_for_a_kind_that_the_user_has_added(monkeypatch, kind, reads_schema):
+    kubectl = Mock(return_value=f"kind: RolloutPermit\n---\nkind: {kind}\nspec:\n  kind: Nested\n")
+    monkeypatch.setattr(manifests, "_run_kubectl", kubectl)
+    monkeypatch.setattr(manifests.gates, "require_safe_apply", Mock())
+    monkeypatch.setattr(manifests.management, "install_permit_crd", Mock())
+    manifests._apply(Mock(), Mock(), Path(), None, {"RolloutPermit", "ConfigMap"})
+    _build, *applies = kubectl.call_args_list
+    assert ["--openapi-patch=false" not in call.args[0] for call in applies] == [reads_schema] * 2
