@@ -10,12 +10,12 @@ commit changes a pool's `replicas` in `rollout.yaml` but not in its manifest, th
 """
 
 import os
-from collections.abc import Iterator
-from dataclasses import replace
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from guards.shared.located import SourceLocation, YamlNode
-from workflows.gitops.accounting.fields import has_same_content, plain_value_at, walk_leaves
+from workflows.gitops.accounting.fields import has_same_content, locate_first_edit, plain_value_at, walk_leaves
 from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange
 from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, list_references
 from workflows.gitops.findings import Severity, VerifyFinding, make_warning
@@ -60,15 +60,16 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
     for file in changed_inputs:
         yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
 
-    if machine_setting := _find_unexported_setting(git_range, config, old_config):
+    if unexported := _find_unexported_setting(git_range, config, old_config):
+        key, place = unexported
         message = (
-            f"{machine_setting} has changed, but the exported manifests have not; "
+            f"the {key.setting} of {key.pool} has changed, but the exported manifests have not; "
             "exporting it may replace or delete machines"
         )
-        finding = make_warning("unread", path, config.place, message, next=export_command(path))
+        finding = make_warning("unread", path, place, message, next=export_command(path))
         yield Doubt(
             subject_name=path,
-            location=config.place,
+            location=place,
             message=message,
             changed_files=changed_inputs,
             is_always_reported=True,
@@ -78,7 +79,8 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
         is_exported = any(is_generated(git_range.after.document_cache, file) for file in git_range.changed_files)
         if not is_exported:
             message = "has changed, but the exported manifests have not"
-            yield make_warning("unread", path, config.place, message, next=export_command(path))
+            place = locate_first_edit(config, old_config)
+            yield make_warning("unread", path, place, message, next=export_command(path))
 
 
 def _read_config(tree: Tree, path: str) -> YamlNode:
@@ -119,11 +121,18 @@ class _SettingKey(NamedTuple):
     setting: str  # the name that a message gives the setting, such as "version" or "machine template"
 
 
-_PoolSettings = dict[_SettingKey, object]  # the value of each setting that shapes the machines of a pool
+@dataclass(frozen=True, slots=True)
+class _ConfiguredSetting:
+    """A setting that shapes the machines of a pool."""
+
+    value: object
+    source: YamlNode = field(compare=False)  # the keys of the config file from which the value comes
 
 
-def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: YamlNode) -> str | None:
-    """Name the first setting of machines that has changed while its manifest has not, if any."""
+def _find_unexported_setting(
+    git_range: GitRange, config: YamlNode, old_config: YamlNode
+) -> tuple[_SettingKey, SourceLocation] | None:
+    """Return the first setting of machines that has changed while its manifest has not, and the line of the edit."""
     configured = _configured_settings(git_range.after, config)
     configured_before = _configured_settings(git_range.before, old_config)
     exported = _exported_settings(git_range.after)
@@ -133,13 +142,16 @@ def _find_unexported_setting(git_range: GitRange, config: YamlNode, old_config: 
         is_setting_changed = configured.get(key) != configured_before.get(key)
         is_manifest_changed = exported.get(key) != exported_before.get(key)
         if is_setting_changed and not is_manifest_changed:
-            return f"the {key.setting} of {key.pool}"
+            if key not in configured:  # its pool is gone
+                return key, config.find_nearest("clusters")[0].place
+            source = configured[key].source
+            return key, locate_first_edit(source, configured_before.get(key, configured[key]).source)
     return None
 
 
-def _configured_settings(tree: Tree, config: YamlNode) -> _PoolSettings:
+def _configured_settings(tree: Tree, config: YamlNode) -> dict[_SettingKey, _ConfiguredSetting]:
     """Return the settings of each exported pool according to the config file."""
-    settings: _PoolSettings = {}
+    settings = {}
     for cluster in config.items("clusters"):
         if not cluster.at("overlay"):  # its pools are not exported
             continue
@@ -151,19 +163,30 @@ def _configured_settings(tree: Tree, config: YamlNode) -> _PoolSettings:
     return settings
 
 
-def _configured_pool_settings(tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode) -> dict[str, object]:
+def _configured_pool_settings(
+    tree: Tree, config: YamlNode, cluster: YamlNode, pool: YamlNode
+) -> dict[str, _ConfiguredSetting]:
     """Return one pool's settings with the defaults filled in, under the same keys as `_exported_pool_settings`."""
     nodes = config.entries("defaults") | pool.entries()
     settings = {key: node.to_python() for key, node in nodes.items()}
 
     patch_entries = *config.items("defaults", "strategicPatches"), *pool.items("strategicPatches")
     patches = [_comparable_patch(tree, config, entry) for entry in patch_entries]
+
+    def configured(*keys: str, also: object = None, also_from: Iterable[YamlNode | None] = ()) -> _ConfiguredSetting:
+        source = {key: nodes[key] for key in keys if key in nodes}
+        source |= {str(index): node for index, node in enumerate(also_from) if node}
+        return _ConfiguredSetting((*map(settings.get, keys), also), YamlNode(source, pool.place))
+
+    template_kind = "infrastructure", "templates"
     return {
-        "cluster": cluster.text("name"),
-        "version": settings.get("version"),
-        "size": settings.get("replicas"),
-        "machine template": (settings.get("machineTemplate"), cluster.text("infrastructure", "templates")),
-        "Talos configuration": (settings.get("talosVersion"), settings.get("imageFactory"), patches),
+        "cluster": configured(also=cluster.text("name"), also_from=[cluster.at("name")]),
+        "version": configured("version"),
+        "size": configured("replicas"),
+        "machine template": configured(
+            "machineTemplate", also=cluster.text(*template_kind), also_from=[cluster.at(*template_kind)]
+        ),
+        "Talos configuration": configured("talosVersion", "imageFactory", also=patches, also_from=patch_entries),
     }
 
 
@@ -181,9 +204,9 @@ def _resolve_path(config: YamlNode, name: str) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config.place.path), name))
 
 
-def _exported_settings(tree: Tree) -> _PoolSettings:
+def _exported_settings(tree: Tree) -> dict[_SettingKey, object]:
     """Return the settings of each pool according to the manifests that `export` has generated."""
-    settings: _PoolSettings = {}
+    settings = {}
     for manifest in tree.raw_objects:
         if manifest.is_pool and is_generated(tree.document_cache, manifest.file_path):
             for setting, value in _exported_pool_settings(manifest).items():

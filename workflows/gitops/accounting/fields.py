@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from fnmatch import fnmatchcase
 from typing import Any
 
-from guards.shared.located import YamlNode
+from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.accounting.kinds import MACHINE_DOMAINS, is_in_domains
 from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object
@@ -82,6 +82,12 @@ def diff_leaves(new: YamlNode, old: YamlNode) -> dict[FieldPath, tuple[object, o
             continue
         edits[path] = new_leaves.get(path), old_leaves.get(path)
     return edits
+
+
+def locate_first_edit(new: YamlNode, old: YamlNode) -> SourceLocation:
+    """Return where `new` first differs from `old`. A removed field is at its parent, and no edit is at `new`."""
+    node, _ = new.find_nearest(*next(iter(diff_leaves(new, old)), ()))
+    return node.place
 
 
 def significant_edits(new: Object, old: Object) -> dict[FieldPath, tuple[object, object]]:

@@ -50,6 +50,14 @@ def test_setting_of_machines_is_unread_until_it_is_exported(case: str, folder: P
     assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
 
 
+@pytest.mark.parametrize("case", ["version", "size", "name", "template", "patch", "setting of runs"])
+def test_warning_cites_the_edited_line(case: str, folder: Path) -> None:
+    path, old, new = EDITS.get(case, ("rollout.yaml", "monitoring: false", "monitoring: true"))
+    line = CONFIG[: CONFIG.index(old)].count("\n") + 1
+    (warning,) = planned(folder, path, old, new).insights
+    assert f"rollout.yaml:{line} " in warning.what
+
+
 def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
     assert planned(folder, "rollout.yaml", "replicas: 4", "replicas: 5", exported=True).unread == ()
     assert planned(folder, *EDITS["version"]).unread
