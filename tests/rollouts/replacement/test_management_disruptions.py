@@ -1,5 +1,6 @@
 """The management cluster is disrupted in mid-rollout: failing lists, evicted pods, stopped controllers or a move."""
 
+import gc
 import signal
 import threading
 from dataclasses import replace
@@ -192,6 +193,7 @@ def send_sigterm(lab, step, parameters, monkeypatch):
     finally:
         for number, handler in handlers.items():
             signal.signal(number, handler)
+        gc.unfreeze()
 
 
 def test_health_check_blocks_the_rollout_if_a_node_dies_while_the_cluster_api_controllers_are_down():
