@@ -52,7 +52,7 @@ BUGS = (
     Bug("rollout-after-same-second", SETS, "machine_set.created_at < after <= now", "machine_set.created_at <= after <= now", AFTER + "rollout_after_outdates_older_machine_sets_once_reached"),
     Bug("rollout-after-own-clock", ASSEMBLE, "server_time = taken_at + server_ahead", "server_time = taken_at",
         "tests/guards/kube/capi/test_assemble.py::test_rollout_after_time_is_compared_with_the_api_server_clock"),
-    Bug("unlisted-is-gone", LISTINGS, "in needed.items() if key not in known)", "in needed.items() if False)",
+    Bug("unlisted-is-gone", LISTINGS, "in needed.items() if key not in listed)", "in needed.items() if False)",
         "tests/guards/kube/capi/test_observe.py::test_outdated_machine_is_detected_even_if_its_config_or_infrastructure_lacks_the_cluster_label"),
     Bug("deleting-compared", "guards/kube/capi/control_plane_reader.py", "if machine.is_control_plane and machine.deleting_since is None:", "if machine.is_control_plane:",
         "tests/guards/kube/capi/test_observe.py::test_infrastructure_of_deleting_machine_is_not_fetched"),
