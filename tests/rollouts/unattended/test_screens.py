@@ -161,6 +161,17 @@ def test_run_that_passes_preflight_and_has_nothing_to_do_sends_nothing(install):
     assert (run.exit, run.sentence.startswith("converged"), site.phone) == (0, False, [])
 
 
+def test_explain_advises_connect_after_a_stopped_run_could_not_read_the_workloads(install):
+    site = install(kind=WithADaemonSet)
+    site.push("cp")
+    site.until_removed()
+    site.readable = False
+    site.live(400)
+    site.stop()
+    site.finish_run()
+    assert "capi-rollout connect" in cli(site, "explain")
+
+
 def test_run_that_only_completes_an_earlier_replacement_announces_the_end(install):
     site = install(kind=WithADaemonSet)
     site.crashing = {"cp-6"}
