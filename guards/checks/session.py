@@ -25,6 +25,7 @@ from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret_name
 from guards.shared.naming import talosconfig_key
 from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.shared.yaml_reading import SAFE_LOADER
 
 _CORE_GROUP = ""
 _FORBIDDEN_PERMISSIONS = (("delete", "nodes"), ("delete", "pods"), ("list", "secrets"))
@@ -145,10 +146,9 @@ def embedded_certificates(content: bytes) -> tuple[bytes, bytes]:
 def _current_context(content: bytes, origin: str) -> tuple[Object, Object]:
     """Return the cluster and the user of a kubeconfig's current context."""
     document = None
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
     # The parser's error is dropped, because it quotes the faulty line, which may contain a token.
     with suppress(yaml.YAMLError, ValueError, RecursionError):
-        document = yaml.load(content, loader)  # noqa: S506 - a SafeLoader
+        document = yaml.load(content, SAFE_LOADER)  # noqa: S506 - a SafeLoader
     if not isinstance(document, dict):
         raise UnusableCredential(f"{origin} is not a kubeconfig")
 

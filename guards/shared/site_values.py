@@ -33,9 +33,10 @@ def read_site_values(text: str) -> dict[str, dict[str, str]]:
     """
     import yaml  # slow to import
 
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
+    from guards.shared.yaml_reading import SAFE_LOADER
+
     try:
-        document = yaml.load(text, loader)  # noqa: S506 - a SafeLoader
+        document = yaml.load(text, SAFE_LOADER)  # noqa: S506 - a SafeLoader
         by_cluster = {}
         for cluster, settings in document.items():
             key = _WILDCARD_KEY if cluster == DEFAULTS_KEY else cluster

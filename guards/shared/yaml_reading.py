@@ -23,7 +23,7 @@ import yaml
 
 from guards.shared.located import SourceLocation, YamlNode
 
-_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+SAFE_LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the faster one needs libyaml
 
 MAX_ALIASED_VALUES = 100_000  # that one document's aliases may expand to; typical files have a few hundred
 MAX_YAML_VALUES = 3_000_000  # in one verified repository: about 50,000 manifests, ten seconds and 400 MiB
@@ -91,7 +91,7 @@ def parse_documents(text: str, path: str, line_offset: int = 0, budget: ValueQuo
     """
     budget = budget or ValueQuota()
     try:
-        events = yaml.parse(text, Loader=_LOADER)
+        events = yaml.parse(text, Loader=SAFE_LOADER)
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):
                 builder = _DocumentBuilder(events, path, line_offset, budget.remaining)

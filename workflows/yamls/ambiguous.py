@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 import yaml
 
+from guards.shared.yaml_reading import SAFE_LOADER
+
 # What precedes an unquoted scalar on its line, and what follows it.
 _SCALAR_START = r"(?:^\s*|[:,-]\s+|[\[{,]\s*)(?:&\S+\s+)?"
 _SCALAR_END = r"(?=\s*(?:$|[,\]}]|:(?:\s|$))|\s#)"
@@ -23,7 +25,6 @@ _AMBIGUOUS_FORMS = {
     "this line break": "[\x85\u2028\u2029]|\r(?!$)",
 }
 _PATTERNS = {description: re.compile(pattern) for description, pattern in _AMBIGUOUS_FORMS.items()}
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _MERGE_TAG = "tag:yaml.org,2002:merge"
 
 
@@ -86,7 +87,7 @@ def _find_merge_overrides(text: str) -> Iterator[tuple[str, int]]:
 def _walk_mappings(text: str) -> Iterator[yaml.MappingNode]:
     """Yield each mapping of a file."""
     try:
-        roots = list(yaml.compose_all(text, Loader=_LOADER))
+        roots = list(yaml.compose_all(text, Loader=SAFE_LOADER))
     except yaml.YAMLError:
         return  # a template, or a file that is reported as invalid
     yield from _reachable_mappings(roots, only_merges=False)
