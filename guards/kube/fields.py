@@ -50,23 +50,29 @@ def get_field(obj: Object, *path: str) -> Any:
 def _get_typed(obj: Object, path: tuple[str, ...], expected_type: type, type_description: str) -> Any:
     """Return the value at the path, or None if it is absent. Raise Malformed if it has another type."""
     value: Any = obj
-    depth = 0  # `enumerate` would take a third of the time of this function, which is called more than any other
     for key in path:
-        if not isinstance(value, dict):
-            if value is None:
-                return None
-            parent_path = path[:depth]
-            raise field_error(
-                obj, f"{'.'.join(parent_path)} is {type(value).__name__}, expected an object", parent_path
-            )
-        value = value.get(key)
-        depth += 1  # noqa: SIM113
-    if value is None or type(value) is expected_type:
+        try:
+            value = value.get(key)
+        except AttributeError:
+            raise _parent_error(obj, path) from None
+        if value is None:
+            return None
+    if type(value) is expected_type or expected_type is object:
         return value
     is_bool_for_int = expected_type is int and isinstance(value, bool)  # in Python, a bool is an int
     if not isinstance(value, expected_type) or is_bool_for_int:
         raise field_error(obj, f"{'.'.join(path)} is {_quote(value)}, expected {type_description}", path)
     return value
+
+
+def _parent_error(obj: Object, path: tuple[str, ...]) -> Malformed:
+    """Return the error for the first value on the path that is no object."""
+    value: Any = obj
+    parent_path: tuple[str, ...] = ()
+    while isinstance(value, dict):
+        parent_path = path[: len(parent_path) + 1]
+        value = value[parent_path[-1]]
+    return field_error(obj, f"{'.'.join(parent_path)} is {type(value).__name__}, expected an object", parent_path)
 
 
 def get_str(obj: Object, *path: str) -> str:

@@ -11,7 +11,7 @@ A Cluster has a topology if a ClusterClass manages it. A new Kubernetes version 
 pending for a pool until Cluster API passes it on.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, fields, replace
 from datetime import datetime, timedelta
 from operator import attrgetter
@@ -28,6 +28,7 @@ from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import ParsedMachine
 from guards.kube.capi.rows import ParsedPool
 from guards.kube.capi.templates import describe_revert_values, template_fingerprint
+from guards.kube.fields import Owner
 from guards.parameters import Role, Scope
 from guards.shared.values import Ready, Reference
 
@@ -59,8 +60,15 @@ class _Membership(NamedTuple):
     orphan_reason: str = ""
 
 
-_MachineInputs = tuple[ParsedMachine, _Membership, bool, bool]
-"""The arguments of `_build_machine`."""
+@dataclass(frozen=True, slots=True)
+class _MachineContext:
+    """Everything besides its own object from which a Machine is built. It rarely changes between two polls."""
+
+    cluster_name: str
+    control_plane: Owner | None
+    membership_by_member: Mapping[str, _Membership]  # of the control plane's Machines, by name
+    membership_by_set: Mapping[str, _Membership]  # by the MachineSet's UID
+    is_legacy_capi: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +76,6 @@ class _WorkerOwners:
     """The Cluster's MachineDeployments and MachineSets, indexed by UID."""
 
     deployments: Mapping[str, ParsedPool]
-    sets: Mapping[str, ParsedPool]
     sets_by_deployment: Mapping[str, list[ParsedPool]]
     outdated: machine_sets.OutdatedReasons
     membership_by_set: Mapping[str, _Membership]
@@ -78,17 +85,20 @@ class MachineBuilder:
     """Builds the Machines of consecutive polls, and reuses each one whose inputs have not changed."""
 
     def __init__(self) -> None:
-        self._built: dict[str, tuple[_MachineInputs, Machine]] = {}  # at the last poll, by UID
+        self._context: _MachineContext | None = None
+        self._parsed: tuple[ParsedMachine, ...] = ()
+        self._built: list[Machine] = []  # in the order of `_parsed`
+        self._sorted: tuple[Machine, ...] = ()
 
-    def build_all(self, all_inputs: Iterable[_MachineInputs]) -> Iterator[Machine]:
-        previous, self._built = self._built, {}
-        for inputs in all_inputs:
-            uid = inputs[0].uid
-            entry = previous.get(uid)
-            if entry is None or entry[0] != inputs:
-                entry = (inputs, _build_machine(*inputs))
-            self._built[uid] = entry
-            yield entry[1]
+    def build_all(self, parsed: tuple[ParsedMachine, ...], context: _MachineContext) -> tuple[Machine, ...]:
+        """Return the Machines, sorted by name. If none has changed, that is the very tuple of the last call."""
+        if (context, parsed) != (self._context, self._parsed):
+            # The cache of lists returns the same row for an unchanged object, and `_parsed` keeps its ID in use.
+            reusable = dict(zip(map(id, self._parsed), self._built, strict=True)) if context == self._context else {}
+            self._built = [reusable.get(id(each)) or _build_machine(each, context) for each in parsed]
+            self._sorted = tuple(sorted(self._built, key=attrgetter("name")))
+            self._context, self._parsed = context, parsed
+        return self._sorted
 
 
 def assemble_snapshot(
@@ -110,17 +120,21 @@ def assemble_snapshot(
 
     # Since 1.9, Cluster API writes v1beta2 conditions. One Machine without them may just be new.
     is_legacy_capi = not any(parsed.health for parsed in objects.machines)
-    machines = (builder or MachineBuilder()).build_all(
-        (each, _find_membership(each, objects, owners, assessment), each.owner.uid in owners.sets, is_legacy_capi)
-        for each in objects.machines
+    control_plane = objects.control_plane
+    context = _MachineContext(
+        objects.cluster.name,
+        Owner(control_plane.kind, control_plane.uid) if control_plane else None,
+        {name: _Membership(control_plane.name, why) for name, why in assessment.outdated.items() if control_plane},
+        owners.membership_by_set,
+        is_legacy_capi,
     )
 
-    names_and_labels = [(parsed.name, parsed.labels) for parsed in objects.machines]
+    names_and_labels = [(parsed.name, parsed.labels) for parsed in objects.machines] if objects.health_checks else []
     return Snapshot(
         taken_at=taken_at,
         cluster=objects.cluster,
         pools=tuple(sorted(pools, key=lambda pool: (pool.scope, pool.name))),
-        machines=tuple(sorted(machines, key=attrgetter("name"))),
+        machines=(builder or MachineBuilder()).build_all(objects.machines, context),
         notes=(*_version_notes(objects, is_legacy_capi), *assessment.notes),
         machine_health_checks=match_health_checks(objects.health_checks, objects.cluster.name, names_and_labels),
         server_clock_offset=server_ahead,
@@ -135,10 +149,11 @@ def _version_notes(objects: ParsedObjects, is_legacy_capi: bool) -> Iterator[str
         )
 
 
-def _build_machine(parsed: ParsedMachine, membership: _Membership, is_in_set: bool, is_legacy_capi: bool) -> Machine:
+def _build_machine(parsed: ParsedMachine, context: _MachineContext) -> Machine:
     """Build a Machine with its pool and health. Legacy conditions are used only for Cluster API before 1.9."""
+    membership = _find_membership(parsed, context)
     reported_health = parsed.health
-    if reported_health is None and is_legacy_capi:
+    if reported_health is None and context.is_legacy_capi:
         reported_health = parsed.legacy_health
     health = reported_health or _UNKNOWN_HEALTH
 
@@ -161,20 +176,18 @@ def _build_machine(parsed: ParsedMachine, membership: _Membership, is_in_set: bo
         is_connection_down=health.is_connection_down,
         available_status=health.available_status,
         outdated_reasons=membership.outdated_reasons,
-        machine_set_uid=parsed.owner.uid if is_in_set else "",
+        machine_set_uid=parsed.owner.uid if parsed.owner.uid in context.membership_by_set else "",
     )
 
 
-def _find_membership(
-    machine: ParsedMachine, objects: ParsedObjects, owners: _WorkerOwners, assessment: Assessment
-) -> _Membership:
+def _find_membership(machine: ParsedMachine, context: _MachineContext) -> _Membership:
     """Follow a Machine's owner references to its pool."""
-    if machine.cluster_name != objects.cluster.name:
+    if machine.cluster_name != context.cluster_name:
         return _Membership(orphan_reason=f"belongs to Cluster {machine.cluster_name or '(none)'} by spec.clusterName")
-    if objects.control_plane and _is_member_of(machine, objects.control_plane):
-        return _Membership(objects.control_plane.name, assessment.outdated[machine.name])
-    if not machine.is_control_plane and _is_owned_by(machine, "MachineSet", owners.sets):
-        return owners.membership_by_set[machine.owner.uid]
+    if machine.is_control_plane and machine.owner == context.control_plane:
+        return context.membership_by_member[machine.name]
+    if not machine.is_control_plane and _is_owned_by(machine, "MachineSet", context.membership_by_set):
+        return context.membership_by_set[machine.owner.uid]
     if machine.owner.kind:
         return _Membership(orphan_reason=f"is owned by an unknown {machine.owner.kind}")
     return _Membership(orphan_reason="has no owner")
@@ -277,7 +290,7 @@ def _index_worker_owners(objects: ParsedObjects, now: datetime) -> _WorkerOwners
     for uid, deployment in deployments.items():
         outdated |= machine_sets.find_outdated_reasons(deployment, sets_by_deployment[uid], now)
     memberships = {uid: _Membership(deployments[row.owner.uid].name, outdated[uid]) for uid, row in sets.items()}
-    return _WorkerOwners(deployments, sets, sets_by_deployment, outdated, memberships)
+    return _WorkerOwners(deployments, sets_by_deployment, outdated, memberships)
 
 
 def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_topology: Topology | None) -> Pool:
@@ -310,7 +323,7 @@ def _build_worker_pool(deployment: ParsedPool, owners: _WorkerOwners, cluster_to
     )
 
 
-def _is_owned_by(row: ParsedMachine | ParsedPool, kind: str, owners: Mapping[str, ParsedPool]) -> bool:
+def _is_owned_by(row: ParsedMachine | ParsedPool, kind: str, owners: Container[str]) -> bool:
     return row.owner.kind == kind and row.owner.uid in owners
 
 

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from guards.kube.access import Kind
 from guards.kube.errors import Malformed, NotFound
-from guards.kube.fields import attribute_to_object, describe_object, require_str
+from guards.kube.fields import attribute_to_object, describe_object, get_str, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.kube.rate_limit import RateLimiter
 
@@ -20,7 +20,6 @@ ObjectParser = Callable[[Object, str], T]
 
 _Revision = tuple[str, str, str]
 """One state of one object: its apiVersion, UID and resourceVersion. The same revision always parses to the same row."""
-_NO_REVISION = ("", "", "")  # never stored, because such an object is rejected
 
 
 class ObjectCache:
@@ -61,7 +60,7 @@ class ObjectCache:
 
     def parse_if_changed(self, kind: Kind, item: Object, parse: Callable[[], T]) -> T:
         """Return `parse()`, or its last result for this kind if `item` is the same as it was then."""
-        state = (_revision_of(item), item)
+        state = (get_str(item, "metadata", "resourceVersion"), item)
         if kind not in self._last_parsed or self._last_parsed[kind][0] != state:
             self._last_parsed[kind] = (state, parse())
         row: T = self._last_parsed[kind][1]
@@ -90,13 +89,11 @@ class ObjectCache:
         The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
         `parse` returns a (key, value) pair. `needed` maps each object's name to its key in the returned dict.
         """
-        rows = self.list_all(kind, parse)
-        listed = dict(rows)
-        unlisted_names = sorted(name for name, key in needed.items() if key not in listed)
-        for name in unlisted_names:
+        rows = self.get_or_load(kind, lambda: dict(self._list(kind, parse, self._labels)))
+        for name in sorted(name for name, key in needed.items() if key not in rows):
             with suppress(NotFound):
-                rows.append(self.fetch_one(kind, name, parse))  # `rows` is the cached list, so this is cached too
-        return dict(rows) if unlisted_names else listed
+                rows.update([self.fetch_one(kind, name, parse)])  # `rows` is cached, so this is cached too
+        return rows
 
     def _list(self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
@@ -104,13 +101,14 @@ class ObjectCache:
         current: dict[_Revision, T] = {}
 
         def to_row(item: Object) -> T:
-            revision = _revision_of(item)
-            if revision in previous:  # it was checked at that time
-                row = previous[revision]
-            else:
+            try:  # the strict accessors would take most of the time of an unchanged list
+                metadata = item["metadata"]
+                revision = item["apiVersion"], metadata["uid"], metadata["resourceVersion"]
+                row = previous[revision]  # it was checked at that time
+            except (KeyError, TypeError):
                 version = read_api_version(item, kind)
-                require_str(item, "metadata", "uid")
-                require_str(item, "metadata", "resourceVersion")
+                uid = require_str(item, "metadata", "uid")
+                revision = item["apiVersion"], uid, require_str(item, "metadata", "resourceVersion")
                 row = _parse_object(parse, item, version)
             current[revision] = row
             return row
@@ -119,16 +117,6 @@ class ObjectCache:
         rows = self.cluster.list(kind, self.namespace, labels, to_row)
         self._rows_by_revision[kind] = current
         return rows
-
-
-def _revision_of(item: Object) -> _Revision:
-    """Return the revision without the strict accessors, which would take most of the time of an unchanged list."""
-    metadata = item.get("metadata")
-    if isinstance(metadata, dict):
-        api_version, uid, version = item.get("apiVersion"), metadata.get("uid"), metadata.get("resourceVersion")
-        if isinstance(api_version, str) and isinstance(uid, str) and isinstance(version, str):
-            return api_version, uid, version
-    return _NO_REVISION
 
 
 def _parse_object(parse: ObjectParser[T], item: Object, version: str) -> T:

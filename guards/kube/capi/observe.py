@@ -81,7 +81,7 @@ class Observer:
     _last_poll_failed: bool = False
     _cache: ObjectCache = field(init=False)
     _control_plane_reader: ControlPlaneReader = field(init=False)
-    _worker_uids: frozenset[str] = field(default=frozenset(), init=False)  # at the last poll, without deleting ones
+    _worker_uids: set[str] = field(default_factory=set, init=False)  # at the last poll, without deleting ones
     _infrastructure_reader: InfrastructureReader = field(init=False)
     _machine_builder: MachineBuilder = field(default_factory=MachineBuilder, init=False)
     _gate: Gate | None = field(default=None, init=False)  # as last read; None in watch mode
@@ -148,6 +148,8 @@ class Observer:
         """
         scopes = [scope for scope in SCOPES if self.parameters.reads(scope)]
         objects = self._read_scopes(scopes)
+        if len(scopes) == len(SCOPES):
+            return objects
         for machine in objects.machines:
             if _is_disrupted(machine):
                 scope = Scope.CONTROL_PLANE if machine.is_control_plane else Scope.WORKERS
@@ -169,7 +171,8 @@ class Observer:
         control_plane_ref = cluster_facts.control_plane_ref if Scope.CONTROL_PLANE in scopes else None
         control_plane = self._control_plane_reader.read(control_plane_ref, self.parameters)
         machines = self._cache.list_all(MACHINE, self._parse_machine)
-        if self._control_plane_reader.may_be_upgraded(control_plane, machines):
+        members = [machine for machine in machines if machine.is_control_plane]
+        if self._control_plane_reader.may_be_upgraded(control_plane, members):
             # The provider itself may have been upgraded, so detect it again.
             self._control_plane_reader.forget_provider()
             control_plane = self._control_plane_reader.read(control_plane_ref, self.parameters)
@@ -179,9 +182,9 @@ class Observer:
         origins = MachineOrigins()
         adapter = self._control_plane_reader.adapter
         if control_plane and adapter:
-            events = read_machine_events(self.cluster, self.parameters.cluster_namespace, adapter, machines)
+            events = read_machine_events(self.cluster, self.parameters.cluster_namespace, adapter, members)
             origins = read_origins(
-                self._infrastructure_reader, adapter, control_plane, machines, reads_configs=self.reads_configs
+                self._infrastructure_reader, adapter, control_plane, members, reads_configs=self.reads_configs
             )
             if origins.config_hashes is None and not origins.unknown_reasons:
                 doubts = why_conditions_may_be_stale(self._cache, control_plane, cluster_facts.uid)
@@ -206,15 +209,14 @@ class Observer:
 
     def _read_worker_owners(self, machines: list[ParsedMachine]) -> tuple[list[rows.ParsedPool], list[rows.ParsedPool]]:
         """Return the MachineSets and MachineDeployments, from the cache unless `machines` show that it is stale."""
-        workers = [machine for machine in machines if not machine.is_control_plane]
-        worker_uids = frozenset(worker.uid for worker in workers if worker.deleting_since is None)
+        worker_uids = {each.uid for each in machines if not each.is_control_plane and each.deleting_since is None}
         departed_uids = self._worker_uids - worker_uids
         if departed_uids:
             # A worker has left, so its MachineSet may have been scaled down before the watch could report that.
             self._cache.invalidate((MACHINE_SET, MACHINE_DEPLOYMENT))
         self._worker_uids = worker_uids
 
-        set_uids = {row.owner.uid for row in machines if row.owner.kind == MACHINE_SET.name}
+        set_uids = {owner.uid for owner in {row.owner for row in machines} if owner.kind == MACHINE_SET.name}
         sets = self._cache.list_including(MACHINE_SET, rows.parse_machine_set, _uid, set_uids)
         deployment_uids = {row.owner.uid for row in sets if row.owner.kind == MACHINE_DEPLOYMENT.name}
         deployments = self._cache.list_including(MACHINE_DEPLOYMENT, rows.parse_deployment, _uid, deployment_uids)
