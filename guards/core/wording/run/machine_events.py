@@ -8,6 +8,7 @@ A machine is "new" if it was created during the run, or was still starting when 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
+from operator import attrgetter
 from typing import NamedTuple
 
 from guards.core.gate.machines.tracking import tracked_records
@@ -31,13 +32,17 @@ class MachineObservation(NamedTuple):
     ready_at: datetime | None = None
 
 
-def observe_machines(poll: Poll) -> dict[str, MachineObservation]:
-    """Return the supervised machines by name, oldest first."""
+def observe_machines(poll: Poll, before: Mapping[str, MachineObservation]) -> dict[str, MachineObservation]:
+    """Return the supervised machines by name, oldest first. One that stays Ready keeps its observation of `before`."""
     available_uids = find_available_uids(poll.snapshot)
     observations = {}
-    for machine in sorted(poll.machines, key=lambda machine: machine.created_at):
-        state = MachineState.READY if machine.uid in available_uids else _machine_state(machine, poll)
-        observations[machine.name] = _build_observation(machine, state, poll)
+    for machine in sorted(poll.machines, key=attrgetter("created_at")):
+        observation = before.get(machine.name)
+        if machine.uid not in available_uids:
+            observation = _build_observation(machine, _machine_state(machine, poll), poll)
+        elif not observation or observation.state is not MachineState.READY or observation.pool != machine.pool:
+            observation = _build_observation(machine, MachineState.READY, poll)
+        observations[machine.name] = observation
     return observations
 
 
