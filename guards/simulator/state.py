@@ -161,13 +161,14 @@ class ClusterState(ABC):
         """Mark the object as changed: assign a new resourceVersion and queue a watch event for its kind."""
         self.latest_resource_version += 1
         record.resource_version = self.latest_resource_version
-        self._note_change(record.kind)
+        self.note_change(record.kind)
 
     def remove(self, record: ObjectRecord) -> None:
         if self._records[record.kind].pop(record.name, None) is not None:
-            self._note_change(record.kind)
+            self.note_change(record.kind)
 
-    def _note_change(self, kind: str) -> None:
+    def note_change(self, kind: str) -> None:
+        """Count a change of this kind. A Node is no record, so call this when one starts or stops serving."""
         self.changed.add(kind)
         self.change_counts[kind] += 1
 

@@ -3,6 +3,7 @@
 A set must pass the preflight checks of machineset_preflight.go before it creates a Machine. So must a remediation.
 """
 
+from collections.abc import Mapping
 from enum import IntEnum, auto
 from typing import NamedTuple
 
@@ -38,7 +39,7 @@ def reconcile_machine_set(world: ClusterState, machine_set: MachineSetRecord) ->
             machine = create_machine(world, machine_set.deployment, machine_set.template, owner=machine_set)
             provision(world, machine)
     _update_status(world, machine_set, {"blocked": failure})
-    _update_status(world, machine_set, replica_counters(machines_of(world, machine_set)))
+    _update_status(world, machine_set, counters_of(world, machine_set))
 
 
 def _remediate(world: ClusterState, machine_set: MachineSetRecord, machines: list[MachineRecord]) -> None:
@@ -82,30 +83,30 @@ class ReplicaCounts(NamedTuple):
 
 
 def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> ReplicaCounts:
-    machines = machines_of(world, machine_set)
-    return ReplicaCounts(machine_set.replicas, len(machines), _count_available(machines))
+    counters = counters_of(world, machine_set)
+    return ReplicaCounts(machine_set.replicas, counters["replicas"], counters["available"])
 
 
-def replica_counters(machines: list[MachineRecord]) -> dict[str, object]:
+def counters_of(world: ClusterState, machine_set: MachineSetRecord) -> Mapping[str, int]:
+    """Return the `replica_counters` of the MachineSet. They are counted again only after a Machine has changed."""
+    if machine_set.counted_at_change != world.change_counts["Machine"]:
+        machine_set.counted_at_change = world.change_counts["Machine"]
+        machine_set.counters = replica_counters(machines_of(world, machine_set))
+    return machine_set.counters
+
+
+def replica_counters(machines: list[MachineRecord]) -> dict[str, int]:
     return {
         "replicas": len(machines),
-        "ready": count_ready(machines),
-        "available": _count_available(machines),
+        "ready": sum(machine.is_reported_ready() for machine in machines),
+        "available": sum(machine.is_reported_available() for machine in machines),
         "upToDate": sum(machine.has_condition("UpToDate") for machine in machines),
     }
 
 
-def count_ready(machines: list[MachineRecord]) -> int:
-    return sum(machine.is_reported_ready() for machine in machines)
-
-
-def _count_available(machines: list[MachineRecord]) -> int:
-    return sum(machine.is_reported_available() for machine in machines)
-
-
-def _update_status(world: ClusterState, machine_set: MachineSetRecord, fields: dict[str, object]) -> None:
+def _update_status(world: ClusterState, machine_set: MachineSetRecord, fields: Mapping[str, object]) -> None:
     """Merge `fields` into the status, and publish a new resourceVersion if that changes it."""
-    status = machine_set.status | fields
+    status = {**machine_set.status, **fields}
     if status != machine_set.status:
         machine_set.status = status
         world.touch(machine_set)

@@ -34,7 +34,7 @@ def copy_json(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: entry if type(entry) is str else copy_json(entry) for key, entry in value.items()}
     if isinstance(value, list):
-        return [copy_json(entry) for entry in value]
+        return [entry if type(entry) is str else copy_json(entry) for entry in value]
     return value
 
 

@@ -104,7 +104,7 @@ class MomentRecorder:
         self._world = world
         self._run_parameters = values
         self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
-        self._last_versions: Sequence[object] = []
+        self._last_change_count = 0
         self._last_states: Sequence[object] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}  # in the order of their removal
@@ -134,14 +134,12 @@ class MomentRecorder:
 
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
-        machines = self._world.machines()
-        # Most events change no Machine. Apart from the true state of its Node, a change gives it a new version.
-        serving_nodes = [each.node is not None and each.node.is_serving for each in machines]
-        versions = (serving_nodes, self._world.change_counts["Machine"])
-        if versions == self._last_versions:
+        change_count = self._world.change_counts["Machine"] + self._world.change_counts["Node"]
+        if change_count == self._last_change_count:  # as after most events
             return
 
-        self._last_versions = versions
+        self._last_change_count = change_count
+        machines = self._world.machines()
         states = [(each.name, each.is_serving, each.is_reported_ready(), each.deleted) for each in machines]
         if states == self._last_states:
             return
