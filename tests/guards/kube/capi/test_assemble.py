@@ -8,7 +8,7 @@ import pytest
 
 from guards.core.model import Snapshot
 from guards.core.wording.backstop.stop_notices import machine_spec
-from guards.kube.capi.assemble import ParsedObjects, assemble_snapshot
+from guards.kube.capi.assemble import MachineBuilder, ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine
 from guards.kube.capi.rows import (
@@ -161,6 +161,25 @@ def test_pool_is_unfinished_while_old_machine_set_has_replicas(replicas: int) ->
     older["status"]["replicas"] = replicas
     found = assemble_snapshot(rows(machine(), sets=(machine_set(), older)), NOW).pools[1]
     assert ["MachineSet set-0" in why for why in found.unfinished_reasons] == [True] * replicas
+
+
+def test_machine_is_built_again_if_only_the_objects_around_it_change() -> None:
+    first = rows(cp_machine(), machine())
+    newer = rows(md=deployment(template=template("v1.99.0")), config=talos_config("cp-1-config", patches=["other"]))
+    changes = [
+        {"deployments": newer.deployments},
+        {"talos_config_hashes": newer.talos_config_hashes},
+        {"machine_sets": ()},
+        {"control_plane": replace(first.control_plane, uid="recreated")},
+        {"cluster": replace(first.cluster, name="other")},
+        {"machines": first.machines[:1]},
+    ]
+    builder = MachineBuilder()
+    for change in changes:
+        before = assemble_snapshot(first, NOW, builder=builder).machines
+        changed = replace(first, **change)
+        after = assemble_snapshot(changed, NOW, builder=builder).machines
+        assert before != after == assemble_snapshot(changed, NOW).machines, change
 
 
 def test_rollout_after_time_is_compared_with_the_api_server_clock() -> None:
