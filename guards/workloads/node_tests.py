@@ -108,7 +108,7 @@ class NodeTestReader:
     """If so, the pods and Leases are listed at once, and a history is read only where a test has just failed."""
     timeouts_left: int = 2
     """A kubelet that drops packets costs a request's whole time. After so many, no log is read, to end in time."""
-    _lock: threading.Lock = field(default_factory=threading.Lock)  # a client rejects a list that overtakes another
+    _lock: threading.Lock = field(default_factory=threading.Lock)  # the view and its caches are not thread-safe
 
     def read_each(self, node_names: Sequence[str], threads: int) -> dict[str, Outcomes]:
         """Return the outcomes of each Node. With several threads, a kubelet that does not answer delays no other."""

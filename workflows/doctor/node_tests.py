@@ -66,6 +66,6 @@ def _read_survey(sessions: SessionFactory, clock: Clock, *, is_enabled: bool) ->
 
 
 def _read_node(sessions: SessionFactory, clock: Clock, name: str) -> Outcomes:
-    # Each thread needs its own client, which would reject a list that overtakes another as stale.
+    # A session has a time limit, which a kubelet that does not answer must not use up for the other Nodes.
     with sessions() as reader:
         return NodeTestReader(WorkloadReader(reader, clock.now() + clock.server_ahead())).read(name)

@@ -5,7 +5,7 @@ Each Cluster's storage is detected as far as its workload cluster can be reached
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -150,11 +150,7 @@ def choose_clusters(
 def _detect_storage(management_client: Client, access: WorkloadAccess, cluster: Cluster) -> Cluster:
     """Add the storage systems of a Cluster. If it cannot be reached, only add a note."""
     try:
-        with (
-            # A client that the threads share would reject a list as stale if another thread's has overtaken it.
-            closing(Client(management_client.connection)) as own_client,
-            WorkloadCluster(own_client, cluster.namespace, cluster.name).open_client(*access) as client,
-        ):
+        with WorkloadCluster(management_client, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)
     except (KubeError, CommandError):
         return replace(cluster, notes=(*cluster.notes, _UNREACHABLE_NOTE))

@@ -41,6 +41,7 @@ class ObjectReader:
         """Return one object. Raise NotFound if it does not exist."""
         action = f"get {kind.resource} {qualified_name(namespace, name)}"
         path = api_path(kind, version, namespace, name)
+        record_version = self._versions.expect_object(action)
         response = self._calls.read(path, action, allowed_statuses=frozenset({HTTPStatus.NOT_FOUND}))
         # A 404 proves that the object is gone only if it names the object. Any other 404 is about the kind.
         if response.status == HTTPStatus.NOT_FOUND and answers.missing_object_name(response) != name:
@@ -49,7 +50,7 @@ class ObjectReader:
         parse = object_parser(kind, version, namespace, name)
         obj = parse(answers.require_success(response, action), action)
         metadata = obj["metadata"]
-        self._versions.record_object(metadata.get("uid"), metadata.get("resourceVersion"), action)
+        record_version(metadata.get("uid"), metadata.get("resourceVersion"))
         return obj
 
     def list(self, kind: Kind, version: str, namespace: str, labels: str, parse: Callable[[Object], T]) -> "list[T]":
@@ -79,9 +80,7 @@ class ObjectReader:
             answers.require_success(response, action)
             return answers.parse_document(response, action, api_version(kind, version), f"{kind.name}List")
 
-        def record_version(resource_version: int) -> None:
-            self._versions.record_list(collection_key(kind, namespace), resource_version, action)
-
+        record_version = self._versions.expect_list(collection_key(kind, namespace), action)
         return read_pages(fetch_page, record_version, parse, action, namespace)
 
     def _raise_not_served(self, kind: Kind, action: str) -> NoReturn:

@@ -1,13 +1,17 @@
 """Detect responses that show an older state of the cluster than one seen before.
 
 Suppose that a list of Machines has resourceVersion 900, and the next list of them has 850. The second may show a
-machine as Ready that has failed since, so a run must not decide on it. `record_list` rejects such a list. For a single
-object, `record_object` only notes the step backwards in `version_regression_message`.
+machine as Ready that has failed since, so a run must not decide on it. Such a list is rejected. For a single object,
+the step backwards is only noted in `version_regression_message`.
+
+A response is compared with those that had arrived when its request was sent. Threads can share a client, and a response
+is not stale just because a later one has overtaken it.
 """
 
 import threading
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable
+from functools import partial
 
 from guards.kube.errors import Unreachable, VersionRegressed
 
@@ -27,9 +31,9 @@ class VersionTracker:
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
-        self._collection_versions: defaultdict[str, int] = defaultdict(int)
+        self._collection_versions: dict[str, int] = {}
         self._behind_since: dict[str, float] = {}  # by collection: the time of the first stale list, while it lasts
-        self._object_versions: defaultdict[str, int] = defaultdict(int)  # by UID
+        self._object_versions: defaultdict[str, Counter[str]] = defaultdict(Counter)  # by request and UID
         self._first_regression = ""
         self._lock = threading.Lock()
 
@@ -42,15 +46,23 @@ class VersionTracker:
         with self._lock:
             return self._first_regression
 
-    def record_object(self, uid: object, version: object, action: str) -> None:
-        """Record an object's resourceVersion, and whether it is lower than one seen before."""
-        if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
-            return  # not a valid API object, which its parser will report
+    def expect_object(self, action: str) -> Callable[[object, object], None]:
+        """Return the function that records the UID and resourceVersion of an object that is about to be requested."""
         with self._lock:
-            newest = self._object_versions[uid]
-            self._object_versions[uid] = max(newest, int(version))
-            if int(version) < newest:
-                self._record_regression(f"{action}: resourceVersion {version}, but {newest} was seen before")
+            seen_before = self._object_versions[action].copy()
+
+        def record(uid: object, version: object) -> None:
+            if not isinstance(uid, str) or not isinstance(version, str) or not version.isdecimal():
+                return  # not a valid API object, which its parser will report
+            with self._lock:
+                versions = self._object_versions[action]
+                versions[uid] = max(versions[uid], int(version))
+                if int(version) < seen_before[uid]:
+                    self._record_regression(
+                        f"{action}: resourceVersion {version}, but {seen_before[uid]} was seen before"
+                    )
+
+        return record
 
     def _record_regression(self, message: str) -> None:
         if not self._first_regression:
@@ -60,16 +72,18 @@ class VersionTracker:
         with self._lock:
             return self._collection_versions.get(collection)
 
-    def record_list(self, collection: str, version: int, action: str) -> None:
-        """Record a list's resourceVersion. Raise Unreachable if an earlier list of the same objects was newer.
+    def expect_list(self, collection: str, action: str) -> Callable[[int], None]:
+        """Return the function that records the resourceVersion of a list that is about to be requested.
 
-        If the server has returned such stale lists for `MAX_LAG_SECONDS`, etcd may have been restored from a backup.
-        In that case, raise `VersionRegressed` instead.
+        It raises Unreachable if an earlier list of the same objects was newer. If the server has returned such stale
+        lists for `MAX_LAG_SECONDS`, etcd may have been restored from a backup, and it raises `VersionRegressed`.
         """
+        return partial(self._record_list, collection, action, self.newest_version(collection) or 0)
+
+    def _record_list(self, collection: str, action: str, newest: int, version: int) -> None:
         with self._lock:
-            newest = self._collection_versions[collection]
             if version >= newest:
-                self._collection_versions[collection] = version
+                self._collection_versions[collection] = max(version, self._collection_versions.get(collection, 0))
                 self._behind_since.pop(collection, None)
                 return
 

@@ -116,7 +116,7 @@ BUGS = (
         "tests/guards/kube/capi/test_observe.py::test_polls_keep_reporting_a_restore_from_backup_after_a_resource_version_has_decreased"),
     Bug("older-list-forgotten", VERSIONS, "            self._record_regression(stale)\n", "",
         OLDER + "client_still_reports_an_earlier_stale_list_response_after_the_server_has_caught_up"),
-    Bug("older-object-unseen", VERSIONS, "if int(version) < newest:", "if False:", OLDER + "client_detects_that_an_objects_resource_version_is_lower_than_in_an_earlier_response"),
+    Bug("older-object-unseen", VERSIONS, "if int(version) < seen_before[uid]:", "if False:", OLDER + "client_detects_that_an_objects_resource_version_is_lower_than_in_an_earlier_response"),
     Bug("storm-of-reads", CLIENT, "pause = min(self.read_limiter.seconds_until_allowed(), seconds)", "pause = 0.0",
         "tests/guards/kube/test_pace.py::test_constant_changes_cause_at_most_two_reads_per_second"),
     Bug("storm-of-lists", "guards/runner/poller.py", "throttle = min(self.observer.rate_limiter.seconds_until_allowed(), seconds)", "throttle = 0.0",

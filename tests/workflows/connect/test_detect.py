@@ -2,19 +2,14 @@
 
 import json
 import re
-from contextlib import closing
-from itertools import count
 
 import pytest
 
-from guards.kube.access import MACHINE
-from guards.kube.api.client import Client
-from guards.kube.api.connect import connect
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile
 from tests.support.connect.clusters import Object, item
 from tests.workflows.connect.conftest import World
-from workflows.init import config_file, found
+from workflows.init import found
 from workflows.site import SiteError, load
 from workflows.site.storage_levels import cluster_storage_entries
 
@@ -140,13 +135,3 @@ def test_init_works_if_the_workload_cluster_cannot_be_reached(init: World) -> No
     assert result.exit_code == 0
     assert "`connect` will look for its storage" in result.stderr
     assert load(init.folder / "rollout.yaml").preconditions.local_volumes
-
-
-def test_list_that_another_thread_has_overtaken_does_not_hide_the_storage(world: World) -> None:
-    world.workload.put(CEPH)
-    with closing(Client(connect(str(world.folder / "management")))) as client:
-        world.management._numbers = count(1000)
-        client.list(MACHINE, "default", "", dict)
-        world.management._numbers = count(100)
-        cluster = config_file._detect_storage(client, (None, None), found.Cluster("default", "homelab", ()))
-    assert [entry.kind for entry in cluster.storage_entries] == [StorageKind.ROOK]

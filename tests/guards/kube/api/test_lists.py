@@ -178,6 +178,12 @@ def test_client_detects_that_an_objects_resource_version_is_lower_than_in_an_ear
     assert ("default/a: resourceVersion 19, but 20" in client.went_back()) is bool(client.went_back()) is back
 
 
+def test_list_that_is_still_being_read_is_not_made_stale_by_a_later_one(client: Client, server: Faulty) -> None:
+    server.script = [reply(200, page("a", version="100")), reply(200, page("b", version="101"))]
+    assert client.list(MACHINE, "default", "", lambda _: names(client)) == [["b"]]
+    assert client.went_back() == ""
+
+
 def test_lower_resource_version_in_a_list_of_another_kind_is_not_mistaken_for_a_stale_list(
     client: Client, server: Faulty
 ) -> None:

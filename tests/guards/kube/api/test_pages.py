@@ -92,17 +92,17 @@ def test_resource_version_zero_is_stored_as_zero_and_not_as_none(
     versions: VersionTracker,
 ) -> None:
     assert (versions.version_regression_message, versions.newest_version("machines")) == ("", None)
-    versions.record_list("machines", 0, "list")
+    versions.expect_list("machines", "list")(0)
     assert (versions.version_regression_message, versions.newest_version("machines")) == ("", 0)
 
 
 def test_list_response_is_rejected_as_stale_if_its_resource_version_is_older_than_one_seen_before(
     versions: VersionTracker,
 ) -> None:
-    versions.record_list("machines", 20, "list")
+    versions.expect_list("machines", "list")(20)
     for older in (19, 18):
         with pytest.raises(Unreachable, match=f"^list: stale list: resourceVersion {older}, but 20 was seen before$"):
-            versions.record_list("machines", older, "list")
+            versions.expect_list("machines", "list")(older)
     assert versions.newest_version("machines") == 20
     assert versions.version_regression_message == "list: stale list: resourceVersion 19, but 20 was seen before"
 
@@ -113,10 +113,10 @@ def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an
     """The timer starts at a collection's first stale list, and resets when that collection catches up."""
 
     def older() -> None:
-        versions.record_list("machines", 19, "list")
+        versions.expect_list("machines", "list")(19)
 
     for _ in range(2):
-        versions.record_list("machines", 20, "list")
+        versions.expect_list("machines", "list")(20)
         with pytest.raises(Unreachable, match="stale"):
             older()
         fake_time.at += MAX_LAG_SECONDS - 1
@@ -130,12 +130,12 @@ def test_list_that_stays_stale_for_five_minutes_raises_an_error_that_suspects_an
 def test_decreasing_resource_version_is_detected_separately_for_each_object(
     versions: VersionTracker,
 ) -> None:
-    versions.record_object("u-1", "20", "get a")
-    versions.record_object("u-1", "20", "get a")
-    versions.record_object("u-2", "5", "get b")
+    versions.expect_object("get a")("u-1", "20")
+    versions.expect_object("get a")("u-1", "20")
+    versions.expect_object("get b")("u-2", "5")
     assert versions.version_regression_message == ""
-    versions.record_object("u-1", "19", "get a")
-    versions.record_object("u-1", "18", "get a")
+    versions.expect_object("get a")("u-1", "19")
+    versions.expect_object("get a")("u-1", "18")
     assert versions.version_regression_message == "get a: resourceVersion 19, but 20 was seen before"
 
 
@@ -144,5 +144,32 @@ def test_detection_of_decreasing_resource_versions_skips_objects_with_a_malforme
     versions: VersionTracker, uid: object, version: str | None
 ) -> None:
     for number in (2, 1):
-        versions.record_object(uid, version and version.format(number), "get a")
+        versions.expect_object("get a")(uid, version and version.format(number))
     assert versions.version_regression_message == ""
+
+
+def test_list_that_a_later_one_has_overtaken_is_not_stale(versions: VersionTracker) -> None:
+    versions.expect_list("machines", "list")(10)
+    slow, too_old = versions.expect_list("machines", "list"), versions.expect_list("machines", "list")
+    versions.expect_list("machines", "list")(30)
+    slow(20)
+    assert (versions.version_regression_message, versions.newest_version("machines")) == ("", 30)
+    with pytest.raises(Unreachable, match="resourceVersion 9, but 10 was seen before"):
+        too_old(9)
+
+
+def test_object_that_a_later_response_has_overtaken_is_no_step_backwards(versions: VersionTracker) -> None:
+    slow = versions.expect_object("get a")
+    versions.expect_object("get a")("u-1", "30")
+    slow("u-1", "20")
+    assert versions.version_regression_message == ""
+    versions.expect_object("get a")("u-1", "25")
+    assert versions.version_regression_message == "get a: resourceVersion 25, but 30 was seen before"
+
+
+def test_object_that_returns_after_its_recreation_is_compared_with_its_own_version(versions: VersionTracker) -> None:
+    for uid, version in (("u-1", "20"), ("u-2", "5")):
+        versions.expect_object("get a")(uid, version)
+    assert versions.version_regression_message == ""
+    versions.expect_object("get a")("u-1", "19")
+    assert versions.version_regression_message == "get a: resourceVersion 19, but 20 was seen before"
