@@ -234,7 +234,7 @@ def _write_status(
     }
     _set_conditions(world, pool, progress)
 
-    status = replica_counters(machines) | {"version": lowest_version(pool, machines)}
+    status = {**replica_counters(machines), "version": lowest_version(pool, machines)}
     observed_generation = pool.observed_generation if failed else pool.generation
     if (status, observed_generation) != (pool.status, pool.observed_generation):
         pool.status = status
