@@ -54,6 +54,8 @@ def _get_typed(obj: Object, path: tuple[str, ...], expected_type: type, type_des
         try:
             value = value.get(key)
         except AttributeError:
+            if value is None:  # a null entry of a list
+                return None
             raise _parent_error(obj, path) from None
         if value is None:
             return None

@@ -34,6 +34,10 @@ from tests.support.kube.wire import (
 NAMED = {"kind": "Machine", "metadata": {"namespace": "default", "name": "w-1"}}
 
 
+def test_null_entry_of_a_list_has_no_fields() -> None:
+    assert (fields.get_str(None, "name"), fields.get_list(None, "spec", "steps")) == ("", [])
+
+
 @pytest.mark.parametrize(
     ("reader", "value"),
     [
