@@ -123,6 +123,19 @@ def _resolve_range(repository: Repository, revision_range: str) -> tuple[Commit 
     return tip, base
 
 
+def leads_backwards(folder: str, revision_range: str) -> bool:
+    """Return whether the range ends at an ancestor of its start, so that it has no commits."""
+    repository = Repository(folder)
+    start = repository.resolve_commit(base_revision_of(revision_range))
+    end = repository.resolve_commit(_end_revision(revision_range))
+    return start != end and repository.find_merge_base(start, end) == end
+
+
+def base_revision_of(revision_range: str) -> str:
+    """Return the start of a range: `main` for `main..topic`, and `HEAD` for `..topic`."""
+    return revision_range.partition("..")[0] or "HEAD"
+
+
 def _end_revision(revision_range: str) -> str:
     """Return `B` for `A..B` or `A...B`, and `HEAD` for `A..`."""
     _, _, until = revision_range.partition("..")

@@ -33,7 +33,7 @@ from workflows.gitops.changes.removals import find_pool_growths, find_pool_reduc
 from workflows.gitops.changes.replacements import find_replaced_pools
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
 from workflows.gitops.findings import RULES, Severity, VerifyFinding
-from workflows.gitops.git_range import find_uncommitted_manifests, open_git_range
+from workflows.gitops.git_range import base_revision_of, find_uncommitted_manifests, leads_backwards, open_git_range
 from workflows.gitops.inputs import may_have_unread_manifests
 from workflows.gitops.notices.deleted_pools import emptied_pool_notices
 from workflows.gitops.notices.findings import collect_findings
@@ -137,19 +137,30 @@ def analyze_git_range(
         if not (_may_have_machines(trees.after) or _may_have_machines(trees.before)):
             raise NoPoolsError("no control plane or MachineDeployment is applied from this folder")
         analysis = analyze_range(trees, revision_range)
+    if not trees.changed_files and leads_backwards(folder, revision_range):
+        analysis = _with_rollback_doubt(analysis)
 
     uncommitted_paths = find_uncommitted_manifests(folder, revision_range, trees.after)
     if not uncommitted_paths:
         return analysis
 
-    command = f"capi-rollout plan --git {shell.quote_word(_base_revision(revision_range))}"
+    command = f"capi-rollout plan --git {shell.quote_word(base_revision_of(revision_range))}"
     note = f"not included: the uncommitted changes to {join_truncated(uncommitted_paths)}. Next: {command}"
     return replace(analysis, not_checked_messages=(*analysis.not_checked_messages, note))
 
 
-def _base_revision(revision_range: str) -> str:
-    """Return the start of a range: `main` for `main..topic`, and `HEAD` for `..topic`."""
-    return revision_range.partition("..")[0] or "HEAD"
+def _with_rollback_doubt(analysis: RangeAnalysis) -> RangeAnalysis:
+    """Keep a reset to an earlier commit, which can replace every machine, from passing for an empty branch."""
+    start = base_revision_of(analysis.revision_range)
+    note = (
+        f"not compared: the range ends at an ancestor of {start}. To preview a rollback, undo the commits with "
+        f"git revert on a branch from {start}. Next: capi-rollout plan --git {shell.quote_word(f'{start}..')}"
+    )
+    return replace(
+        analysis,
+        unevaluated_by_cluster={ANY_CLUSTER: [f"the later commits of {start}"]},
+        not_checked_messages=(*analysis.not_checked_messages, note),
+    )
 
 
 def _may_have_machines(tree: Tree) -> bool:
@@ -180,7 +191,7 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
     # Compare only what is deployed, and not, for example, a folder of examples.
     after = trees.after.with_checked_appliers(reached=True)
     before = trees.before.with_checked_appliers(reached=True)
-    base_revision = _base_revision(revision_range)
+    base_revision = base_revision_of(revision_range)
 
     # 1. Find the machines that are replaced or deleted.
     rollouts = find_replaced_pools(after, before)

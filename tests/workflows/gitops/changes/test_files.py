@@ -125,6 +125,17 @@ def test_revision_ranges_follow_git_semantics(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
+def test_range_that_ends_at_an_ancestor_does_not_pass_for_harmless(tmp_path: Path) -> None:
+    committed(written(tmp_path, KUSTOMIZED))
+    git(tmp_path, "tag", "old")
+    committed(written(tmp_path, newer("workers")))
+    git(tmp_path, "checkout", "-q", "old")
+    ranges = ("main..old", "main..", "main", "old..", "old", "old..main")
+    in_doubt = [commits for commits in ranges if analyze_git_range(str(tmp_path), commits).unevaluated_by_cluster]
+    assert in_doubt == ["main..old", "main..", "main"]
+
+
+@pytest.mark.thorough
 def test_folder_without_pools_raises_no_pools(tmp_path: Path) -> None:
     committed(written(tmp_path, SETTINGS))
     with pytest.raises(NoPoolsError):
