@@ -99,6 +99,12 @@ def listed(run, word):
     return [entry for entry in run.not_simulated if word in entry]
 
 
+@pytest.mark.parametrize(("victims", "is_lost"), [(["lab-cp-3"], False), (["lab-cp-2", "lab-cp-3"], True)])
+def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site, victims, is_lost):
+    run = simulate(site(), faults=[Fault.power_off(name, at="1m") for name in victims], **ONE)
+    assert bool(listed(run, "etcd lost its quorum")) is is_lost
+
+
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize(
     ("config", "arguments", "reason"),

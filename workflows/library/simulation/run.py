@@ -223,6 +223,8 @@ def _finish_simulation(
         workflow.run_exit_handler()
         recorder.advance_until_stable()
     recorder.record()
+    if environment.world.etcd_quorum_lost:
+        not_simulated = [*not_simulated, "the outage after etcd lost its quorum, in which no machine would join"]
     unused_faults = environment.faults.describe_unused_faults()
     return SimulatedRun(
         outcome=outcome,
