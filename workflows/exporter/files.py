@@ -237,5 +237,6 @@ def _abandoned_overlay_notes(site: Site, root: Path) -> Iterator[str]:
             yield (
                 f"{path} is the overlay of no cluster of the site. Its objects stay as they are while it is in git; "
                 "after that a tool that prunes deletes them, and their machines, unless another folder has them. "
+                "A kustomization that still lists a removed file no longer builds, so edit that too. "
                 f"Next: git rm {files}; or, to keep them as yours, delete their first line"
             )

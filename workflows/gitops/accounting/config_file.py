@@ -61,11 +61,8 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
         yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
 
     if unexported := _find_unexported_setting(git_range, config, old_config):
-        key, place = unexported
-        message = (
-            f"the {key.setting} of {key.pool} has changed, but the exported manifests have not; "
-            "exporting it may replace or delete machines"
-        )
+        change, place = unexported
+        message = f"{change}, but the exported manifests have not; exporting it may replace or delete machines"
         finding = make_warning("unread", path, place, message, next=export_command(path))
         yield Doubt(
             subject_name=path,
@@ -131,8 +128,8 @@ class _ConfiguredSetting:
 
 def _find_unexported_setting(
     git_range: GitRange, config: YamlNode, old_config: YamlNode
-) -> tuple[_SettingKey, SourceLocation] | None:
-    """Return the first setting of machines that has changed while its manifest has not, and the line of the edit."""
+) -> tuple[str, SourceLocation] | None:
+    """Describe the first change of machines that its manifest lacks, and return that with the line of the edit."""
     configured = _configured_settings(git_range.after, config)
     configured_before = _configured_settings(git_range.before, old_config)
     exported = _exported_settings(git_range.after)
@@ -142,10 +139,13 @@ def _find_unexported_setting(
         is_setting_changed = configured.get(key) != configured_before.get(key)
         is_manifest_changed = exported.get(key) != exported_before.get(key)
         if is_setting_changed and not is_manifest_changed:
-            if key not in configured:  # its pool is gone
-                return key, config.find_nearest("clusters")[0].place
+            if key not in configured:
+                return f"the pools have changed ({key.pool} is removed)", config.find_nearest("clusters")[0].place
             source = configured[key].source
-            return key, locate_first_edit(source, configured_before.get(key, configured[key]).source)
+            if key not in configured_before:
+                return f"the pools have changed ({key.pool} is new)", source.place
+            place = locate_first_edit(source, configured_before[key].source)
+            return f"the {key.setting} of {key.pool} has changed", place
     return None
 
 

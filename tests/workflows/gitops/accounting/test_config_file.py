@@ -58,6 +58,14 @@ def test_warning_cites_the_edited_line(case: str, folder: Path) -> None:
     assert f"rollout.yaml:{line} " in warning.what
 
 
+def test_warning_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
+    pool = "      - name: homelab-workers\n"
+    both = "      - {name: gpu, replicas: 1, machineTemplate: homelab-workers}\n" + pool
+    assert "gpu is new" in planned(folder, "rollout.yaml", pool, both).insights[0].what
+    export(folder / "rollout.yaml", folder)
+    assert "gpu is removed" in planned(committed(folder), "rollout.yaml", both, pool).insights[0].what
+
+
 def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
     assert planned(folder, "rollout.yaml", "replicas: 4", "replicas: 5", exported=True).unread == ()
     assert planned(folder, *EDITS["version"]).unread
