@@ -23,7 +23,7 @@ export GOFLAGS
 fail() { printf 'build.sh: %s\n' "$*" >&2; exit 1; }
 needs_build() { # GROUP KEY: false when this group stands at this key already; says what is about to be built
   [ "$(cat "$bin/.stamps/$1" 2> /dev/null)" != "$2" ] || return 1
-  command -v go > /dev/null || fail "no go on PATH, but $1 has to be built: install Go 1.26 or newer"
+  command -v go > /dev/null || fail "no go on PATH, but $1 has to be built: install Go 1.27 or newer"
   printf '== building %s %s\n' "$1" "$2" >&2
 }
 built() { printf '%s' "$2" > "$bin/.stamps/$1"; }

@@ -1,6 +1,6 @@
 module capi-rollout-cluster/talos-lab
 
-go 1.26.6
+go 1.27.0
 
 require (
 	github.com/cosi-project/runtime v1.14.1

@@ -2,7 +2,7 @@
 //   go build -mod=mod -o bin/capi-core sigs.k8s.io/cluster-api/core
 module capi-rollout-cluster/capi
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	sigs.k8s.io/cluster-api/bootstrap/kubeadm

@@ -1,7 +1,7 @@
 // CloudNativePG's manager, and the DNS server that its instances need. One module, so that their Kubernetes client compiles once.
 module capi-rollout-cluster/database
 
-go 1.26.4
+go 1.27.0
 
 tool github.com/cloudnative-pg/cloudnative-pg/cmd/manager
 

@@ -1,7 +1,7 @@
 // go.etcd.io/etcd/server/v3 has a main package at its root, but its go.mod has replaces (../api, ../pkg, ...).
 module capi-rollout-cluster/etcd
 
-go 1.26.0
+go 1.27.0
 
 tool go.etcd.io/etcd/server/v3
 

@@ -1,7 +1,7 @@
 // Like ../k8s, for a version that the test cluster does not run yet: the programs that the table of removed flags describes.
 module capi-rollout-cluster/k8s-next
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

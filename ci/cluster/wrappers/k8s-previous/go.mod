@@ -1,7 +1,7 @@
 // Wrapper module like ../k8s, for the previous minor version. A node needs no kubectl of its own version.
 module capi-rollout-cluster/k8s-previous
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

@@ -6,7 +6,7 @@
 //   go build -mod=readonly -o bin/ tool                                                            (afterwards)
 module capi-rollout-cluster/k8s
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

@@ -1,7 +1,7 @@
 // The two Talos providers. Both carry `replace cel-go => v0.22.0`, which a dependency's go.mod cannot pass on.
 module capi-rollout-cluster/talos
 
-go 1.26.1
+go 1.27.0
 
 tool (
 	github.com/siderolabs/cluster-api-bootstrap-provider-talos
