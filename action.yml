@@ -30,7 +30,7 @@ runs:
   steps:
     - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
       id: python
-      with: {python-version: "3.12", update-environment: false} # the caller's job keeps its Python
+      with: {python-version: "3.14", update-environment: false} # the caller's job keeps its Python
     - name: install
       shell: bash
       # On a self-hosted runner this Python finds libpython only through LD_LIBRARY_PATH.

@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
-        with: {python-version: "3.11"}
+        with: {python-version: "3.14"}
       - run: scripts/check --static
       - run: scripts/test
         env: {CI: "false"} # with true, tests fail instead of skipping when the test cluster's programs are missing
@@ -28,7 +28,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
-        with: {python-version: "3.11"}
+        with: {python-version: "3.14"}
       - run: scripts/test --thorough tests/rollouts
         env: {CI: "false"}
   image:
@@ -39,6 +39,10 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
-        with: {python-version: "3.11"}
+        with: {python-version: "3.14"}
       - run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring
+      - name: install micromamba
+        run: |
+          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/mamba" --override-channels --channel conda-forge micromamba
+          sudo install "$RUNNER_TEMP/mamba/bin/micromamba" /usr/local/bin
       - run: scripts/image

@@ -1,7 +1,7 @@
 """Build the multi-architecture step image for a registry.
 
 It builds without a container engine and prints the archive's path; --push uploads it with skopeo. The same files,
-Debian packages and zlib give the same digest.
+packages and zlib give the same digest.
 """
 
 import argparse

@@ -1,9 +1,9 @@
 """Build the image for the workflow's pods without a container engine.
 
-It has three layers: Debian's Python, the locked libraries and the `guards` package. The tag is a hash of all inputs, so
-edited code gives a new image and an old one is never run by mistake. The lower layers are cached, since they take a
-minute and need the Debian and Python package registries. The Containerfile beside this file builds the same content
-with a container engine.
+It has three layers: Debian with Python, the locked libraries and the `guards` package. The tag is a hash of all inputs,
+so edited code gives a new image and an old one is never run by mistake. The lower layers are cached, since they take a
+minute and need the registries of Debian, conda-forge and Python. The Containerfile beside this file builds the same
+content with a container engine.
 """
 
 import hashlib
@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from ci.image import debian, oci
+from ci.image import conda, debian, oci
 
 ROOT = Path(__file__).resolve().parents[2]
 LOCK = ROOT / "ci/image/requirements.lock"
@@ -96,7 +96,7 @@ def package(source: Path, scratch: Path) -> oci.Layer:
         target = root / HOME / path.relative_to(source)
         target.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, target)
-    debian.compile_all(interpreter(), root, HOME)
+    conda.compile_all(interpreter(), root, HOME)
     return oci.layer_of_folder(root, scratch / "package.tar")
 
 
@@ -124,21 +124,25 @@ def cached(name: str, make: Callable[[Path], Path]) -> oci.Layer:
     return oci.Layer(layer, known.read_text())
 
 
+def _recipe() -> str:
+    return "".join(Path(file).read_text() for file in (__file__, debian.__file__, conda.__file__))
+
+
 def system_layer(architecture: str) -> oci.Layer:
-    recipe = Path(__file__).read_text() + Path(debian.__file__).read_text()
-    return cached(f"debian-{architecture}-{keyed(recipe)}", lambda scratch: make_system(architecture, scratch))
+    return cached(f"debian-{architecture}-{keyed(_recipe())}", lambda scratch: make_system(architecture, scratch))
 
 
 def library_layer(architecture: str) -> oci.Layer:
-    recipe = Path(__file__).read_text() + Path(debian.__file__).read_text() + LOCK.read_text()
+    recipe = _recipe() + LOCK.read_text()
     return cached(f"libraries-{architecture}-{keyed(recipe)}", lambda scratch: make_libraries(architecture, scratch))
 
 
 def make_system(architecture: str, scratch: Path) -> Path:
     root = scratch / "root"
     debian.unpack(debian.download(architecture, scratch / "apt"), root)
-    own = debian.python(root) if architecture == debian.HOST else interpreter()
-    debian.compile_all(own, root, f"usr/lib/python{debian.PYTHON}")
+    conda.install_python(architecture, root, scratch / "conda")
+    own = conda.python(root) if architecture == debian.HOST else interpreter()
+    conda.compile_all(own, root, f"{conda.PREFIX}/lib/python{conda.PYTHON}")
     return root
 
 
@@ -153,13 +157,13 @@ def make_libraries(architecture: str, scratch: Path) -> Path:
     shutil.rmtree(target / UNUSED, ignore_errors=True)
     for listing in target.glob("*.dist-info/RECORD"):
         listing.unlink()
-    debian.compile_all(interpreter(), scratch / "root", HOME)
+    conda.compile_all(interpreter(), scratch / "root", HOME)
     return scratch / "root"
 
 
 def pip_options(architecture: str, target: Path) -> list[str]:
     return f"""-m pip install --quiet --disable-pip-version-check --no-compile --no-deps --require-hashes
-        --only-binary :all: --python-version {debian.PYTHON} --platform manylinux2014_{debian.MACHINES[architecture]}
+        --only-binary :all: --python-version {conda.PYTHON} --platform manylinux2014_{debian.MACHINES[architecture]}
         --platform manylinux_2_28_{debian.MACHINES[architecture]} --target {target} --requirement {LOCK}""".split()
 
 
@@ -173,4 +177,4 @@ def interpreter() -> tuple[str, ...]:
             draft.mkdir()
             debian.run("tar", "--extract", "--file", str(layer), "--directory", str(draft), "--no-same-owner")
             draft.rename(root)
-    return debian.python(root)
+    return conda.python(root)

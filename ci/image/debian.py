@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 SUITE = "bookworm"
-PACKAGES = ("python3", "ca-certificates", "tzdata", "libstdc++6")  # for notifications, maintenance windows and CEL
-PYTHON = "3.11"
-"""The Python version that the Debian suite ships."""
+PACKAGES = ("libc6", "ca-certificates", "libstdc++6")  # for Python, notifications and CEL
+CERTIFICATES = Path("etc/ssl/certs/ca-certificates.crt")
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 """Maps Debian's architecture names to those of the kernel and Python."""
 HOST = next((name for name, machine in MACHINES.items() if machine == platform.machine()), platform.machine())
@@ -33,7 +32,7 @@ def run(*command: str) -> str:
     try:
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     except FileNotFoundError as error:
-        advice = "install it (Debian, Ubuntu), or use `docker build -f ci/image/Containerfile .`"
+        advice = "install it, or use `docker build -f ci/image/Containerfile .`"
         raise RuntimeError(f"{command[0]} is not on PATH, but the step image needs it; next: {advice}") from error
     if done.returncode:
         tail = "\n".join((done.stdout + done.stderr).splitlines()[-15:])
@@ -77,32 +76,6 @@ def unpack(packages: Sequence[Path], root: Path) -> None:
         (root / name).parent.mkdir(exist_ok=True)
         (root / name).write_text(text)
     authorities = sorted((root / "usr/share/ca-certificates").rglob("*.crt"))
-    (root / "etc/ssl/certs/ca-certificates.crt").write_bytes(b"".join(path.read_bytes() for path in authorities))
-    (root / "usr/bin/python").symlink_to("python3")
+    (root / CERTIFICATES).write_bytes(b"".join(path.read_bytes() for path in authorities))
     (root / "tmp").mkdir()
     (root / "tmp").chmod(0o1777)
-
-
-def python(root: Path) -> tuple[str, ...]:
-    """Return the command that runs the Python in `root` without chroot or privileges.
-
-    It must match the host architecture.
-    """
-    libraries = f"{platform.machine()}-linux-gnu"
-    # The usual path, in lib64, is an absolute link. It leads to the host's loader, which crashes with another libc.
-    pattern = f"lib/{libraries}/ld-linux-*.so.*"
-    loader = min(root.glob(pattern), default=None)
-    if loader is None:
-        raise RuntimeError(f"{root} has no {pattern}, so its Python cannot be started; next: remove {root}")
-    path = f"{root}/lib/{libraries}:{root}/usr/lib/{libraries}"
-    alone = ("env", "-i", f"PYTHONHOME={root}/usr", "PYTHONHASHSEED=0")
-    return *alone, str(loader), "--library-path", path, f"{root}/usr/bin/python{PYTHON}"
-
-
-def compile_all(interpreter: Sequence[str], root: Path, folder: str) -> None:
-    """Compile a folder below `root` to bytecode that Python uses without checking the source.
-
-    This lets a workflow step start in a third of a second.
-    """
-    options = f"-m compileall -q -f --invalidation-mode unchecked-hash -s {root} -p /".split()
-    run(*interpreter, *options, str(root / folder))

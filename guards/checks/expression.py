@@ -34,8 +34,7 @@ class CelMissing(Exception):
 
     def __init__(self) -> None:
         super().__init__(
-            "cel-expr-python is not installed. Next: install the CLI with Python 3.11 to 3.14 on glibc Linux, macOS "
-            "or Windows"
+            "cel-expr-python is not installed. Next: install the CLI with Python 3.14 on glibc Linux, macOS or Windows"
         )
 
 

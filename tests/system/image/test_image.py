@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.image import build, debian, oci
+from ci.image import build, conda, debian, oci
 
 ROOT = Path(__file__).parents[3]
 CONTAINERFILE = (ROOT / "ci/image/Containerfile").read_text()
@@ -89,7 +89,7 @@ def test_containerfile_has_the_same_user_env_base_and_paths_as_the_image_build_s
     variables = re.search(r"^ENV (.*)$", CONTAINERFILE, re.MULTILINE)
     assert variables is not None
     assert set(variables[1].split()) == set(build.CONFIG["Env"]) - {oci.PATH}
-    assert f"FROM python:{debian.PYTHON}-slim-{debian.SUITE}" in CONTAINERFILE
+    assert f"FROM python:{conda.PYTHON}-slim-{debian.SUITE}" in CONTAINERFILE
     assert f"--target /{build.HOME}" in CONTAINERFILE
     assert f"COPY guards /{build.HOME}/guards" in CONTAINERFILE
     assert f"COPY {build.LOCK.relative_to(ROOT)} " in CONTAINERFILE
@@ -118,12 +118,3 @@ def test_image_lock_file_pins_its_dependencies_by_hash_and_omits_those_that_only
 
 def _names(requirements: Iterable[str]) -> set[str]:
     return {re.split(r"[^a-z0-9-]", each.lower())[0] for each in requirements}
-
-
-def test_python_is_started_by_the_loader_of_the_image(tmp_path: Path) -> None:
-    loader = Path("lib", f"{debian.MACHINES[debian.HOST]}-linux-gnu", "ld-linux-any.so.2")
-    (tmp_path / loader).parent.mkdir(parents=True)
-    (tmp_path / loader).touch()
-    (tmp_path / "lib64").mkdir()
-    (tmp_path / "lib64" / loader.name).symlink_to("/" / loader)
-    assert str(tmp_path / loader) in debian.python(tmp_path)

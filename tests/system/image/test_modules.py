@@ -6,7 +6,7 @@ from importlib.metadata import files
 
 import pytest
 
-from ci.image import build, debian
+from ci.image import build, conda
 from workflows.manifests.hooks import step_image
 
 
@@ -27,7 +27,7 @@ def test_modules_of_each_library_are_those_that_it_installs(library: str) -> Non
 
 def test_python_version_and_removed_folder_are_those_of_the_recipe() -> None:
     assert (".".join(map(str, step_image.PYTHON_VERSION)), step_image.OMITTED_PACKAGE) == (
-        debian.PYTHON,
+        conda.PYTHON,
         build.UNUSED.replace("/", "."),
     )
 

@@ -45,36 +45,33 @@ MODULES_BY_DISTRIBUTION = {
     "yarl": "yarl",
 }
 """The modules of each distribution in ci/image/requirements.lock, separated by spaces."""
-PYTHON_VERSION = (3, 11)
+PYTHON_VERSION = (3, 14)
 _STANDARD_NAMES = """
-abc aifc antigravity argparse array ast asynchat asyncio asyncore atexit audioop base64 bdb binascii bisect builtins
-bz2 cProfile calendar cgi cgitb chunk cmath cmd code codecs codeop collections colorsys compileall concurrent
-configparser contextlib contextvars copy copyreg crypt csv ctypes curses dataclasses datetime dbm decimal difflib dis
-distutils doctest email encodings ensurepip enum errno faulthandler fcntl filecmp fileinput fnmatch fractions ftplib
-functools gc genericpath getopt getpass gettext glob graphlib grp gzip hashlib heapq hmac html http idlelib imaplib
-imghdr imp importlib inspect io ipaddress itertools json keyword lib2to3 linecache locale logging lzma mailbox mailcap
-marshal math mimetypes mmap modulefinder msilib msvcrt multiprocessing netrc nis nntplib nt ntpath nturl2path numbers
-opcode operator optparse os ossaudiodev pathlib pdb pickle pickletools pipes pkgutil platform plistlib poplib posix
-posixpath pprint profile pstats pty pwd py_compile pyclbr pydoc pydoc_data pyexpat queue quopri random re readline
-reprlib resource rlcompleter runpy sched secrets select selectors shelve shlex shutil signal site smtpd smtplib sndhdr
-socket socketserver spwd sqlite3 sre_compile sre_constants sre_parse ssl stat statistics string stringprep struct
-subprocess sunau symtable sys sysconfig syslog tabnanny tarfile telnetlib tempfile termios textwrap this threading time
-timeit tkinter token tokenize tomllib trace traceback tracemalloc tty turtle turtledemo types typing unicodedata
-unittest urllib uu uuid venv warnings wave weakref webbrowser winreg winsound wsgiref xdrlib xml xmlrpc zipapp zipfile
-zipimport zlib zoneinfo
+abc annotationlib antigravity argparse array ast asyncio atexit base64 bdb binascii bisect builtins bz2 cProfile
+calendar cmath cmd code codecs codeop collections colorsys compileall compression concurrent configparser contextlib
+contextvars copy copyreg csv ctypes curses dataclasses datetime dbm decimal difflib dis doctest email encodings
+ensurepip enum errno faulthandler fcntl filecmp fileinput fnmatch fractions ftplib functools gc genericpath getopt
+getpass gettext glob graphlib grp gzip hashlib heapq hmac html http idlelib imaplib importlib inspect io ipaddress
+itertools json keyword linecache locale logging lzma mailbox marshal math mimetypes mmap modulefinder msvcrt
+multiprocessing netrc nt ntpath nturl2path numbers opcode operator optparse os pathlib pdb pickle pickletools pkgutil
+platform plistlib poplib posix posixpath pprint profile pstats pty pwd py_compile pyclbr pydoc pydoc_data pyexpat queue
+quopri random re readline reprlib resource rlcompleter runpy sched secrets select selectors shelve shlex shutil signal
+site smtplib socket socketserver sqlite3 sre_compile sre_constants sre_parse ssl stat statistics string stringprep
+struct subprocess symtable sys sysconfig syslog tabnanny tarfile tempfile termios textwrap this threading time timeit
+tkinter token tokenize tomllib trace traceback tracemalloc tty turtle turtledemo types typing unicodedata unittest
+urllib uuid venv warnings wave weakref webbrowser winreg winsound wsgiref xml xmlrpc zipapp zipfile zipimport zlib
+zoneinfo
 """
 STANDARD_MODULES = frozenset(_STANDARD_NAMES.split())
 """The public standard library of the image's Python, which may be older than the one that exports."""
-_UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msilib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
+_UNAVAILABLE_STANDARD_MODULES = frozenset("idlelib msvcrt nt tkinter turtle turtledemo winreg winsound".split())  # noqa: SIM905
 """Standard modules that need Windows or Tk."""
 OMITTED_PACKAGE = "cel_expr_python.ext"
 """A subpackage that the image lacks, although its distribution is installed."""
 PARTIAL_PACKAGES = ("google", "cel_expr_python")
 """The packages of which the image has only a part."""
-BUILD_DEPENDENT_MODULES = frozenset(
-    {"distutils", "ensurepip", "lib2to3", "pip", "pkg_resources", "setuptools", "wheel"}
-)
-"""The modules that the Containerfile's base image has, but Debian's Python, which scripts/image uses, lacks."""
+BUILD_DEPENDENT_MODULES = frozenset({"pip"})
+"""The modules that the Containerfile's base image has, but the one from scripts/image lacks."""
 
 _THIRD_PARTY_PACKAGES = " ".join(MODULES_BY_DISTRIBUTION.values()).split()
 _INSTALLED_PACKAGES = ("guards", *_THIRD_PARTY_PACKAGES)
