@@ -60,7 +60,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _run_in_thread(
-    argv: list[str], journal: "Journal", stop: threading.Event, outcome_queue: "SimpleQueue[int | BaseException]"
+    argv: list[str], journal: Journal, stop: threading.Event, outcome_queue: SimpleQueue[int | BaseException]
 ) -> None:
     try:
         outcome_queue.put(_run(argv, journal, stop))
@@ -68,7 +68,7 @@ def _run_in_thread(
         outcome_queue.put(error)
 
 
-def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
+def _run(argv: list[str], journal: Journal, stop: threading.Event) -> int:
     gc.disable()  # imports create no garbage, and repeated collections slow the start
     from guards.start import start
 
@@ -77,7 +77,7 @@ def _run(argv: list[str], journal: "Journal", stop: threading.Event) -> int:
     return start(argv, journal, stop)
 
 
-def _begin_shutdown(journal: "Journal", number: int) -> int:
+def _begin_shutdown(journal: Journal, number: int) -> int:
     """Start the shutdown timer, report the signal as the step's result, and return the exit code.
 
     If the step has already reported a result, that one stands.
@@ -94,14 +94,14 @@ def _begin_shutdown(journal: "Journal", number: int) -> int:
     return int(journal.finish(ServerClock().now(), Result(code, sentence)).exit)
 
 
-def _journal() -> "Journal":
+def _journal() -> Journal:
     from guards.output.journal import Journal
 
     # Only the WorkflowTemplate sets this variable, so it identifies a workflow pod.
     return Journal.for_pod(os.environ) if NODE_NAME in os.environ else Journal()
 
 
-def _on_signal(handler: "signal._HANDLER") -> None:
+def _on_signal(handler: signal._HANDLER) -> None:
     for number in STOP_SIGNALS:
         signal.signal(number, handler)
 

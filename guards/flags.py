@@ -11,7 +11,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from pydantic import BaseModel, ValidationError
 
@@ -40,7 +40,6 @@ FLAG_SPECS = (*KNOBS, *_BACKSTOP_ONLY_SPECS)
 _SPEC_BY_NAME = {spec.name: spec for spec in FLAG_SPECS}
 
 _ALIGN_VERSIONS = f"to bring both to the same release, set `image` in rollout.yaml, then {INSTALL_HINT}"
-Model = TypeVar("Model", bound=BaseModel)
 
 
 VERBS = {
@@ -277,7 +276,9 @@ def with_site_defaults(texts: Mapping[str, str]) -> Mapping[str, str]:
     return {**texts, **defaults}
 
 
-def _validate_parameters(texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]) -> Model:
+def _validate_parameters[Model: BaseModel](
+    texts: Mapping[str, Any], model: type[Model], specs: tuple[ParameterSpec, ...]
+) -> Model:
     """Build the model from the values. Raise BadInput if one is invalid, or the template is of another release.
 
     The parameter `contract` is the version of the interface that the WorkflowTemplate expects of this image.

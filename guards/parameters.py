@@ -350,7 +350,7 @@ class Parameters(BaseModel):
         """Return whether this run supervises the machines of `scope` (control-plane or workers)."""
         return self.scope in (Scope.ALL, scope)
 
-    def with_scope(self, scope: Scope, pools: tuple[str, ...] = ()) -> "Parameters":
+    def with_scope(self, scope: Scope, pools: tuple[str, ...] = ()) -> Parameters:
         """Return the parameters of a run of the named pools, or without names of every pool in `scope`."""
         return self.model_copy(update={"scope": smallest_scope(pools) if pools else scope, "pools": pools})
 

@@ -82,7 +82,7 @@ def _host_client(parameters: Parameters, client: Client, stop: threading.Event) 
     return HostClient(talosconfig, client.now, stop=stop)
 
 
-def build_backstop_services(parameters: BackstopParameters, clock: Clock) -> "BackstopServices":
+def build_backstop_services(parameters: BackstopParameters, clock: Clock) -> BackstopServices:
     """Return what the backstop needs besides the API server: receivers, expiry dates, workloads and a URL to ping."""
     from guards.runner.backstop import BackstopServices
     from guards.runner.backstop.expiries import find_expiring_credentials
@@ -127,7 +127,7 @@ def _talos_client(
     return TalosClient(talosconfig, client.now, stop=stop)
 
 
-def _check_monitor(parameters: Parameters, client: Client) -> "CheckMonitor":
+def _check_monitor(parameters: Parameters, client: Client) -> CheckMonitor:
     from guards.checks.credentials import mounted_secret_reader
     from guards.checks.evaluator import Evaluator
     from guards.checks.monitor import CheckMonitor
@@ -141,7 +141,7 @@ def _check_monitor(parameters: Parameters, client: Client) -> "CheckMonitor":
 
 def _workload_monitor(
     parameters: Parameters, client: Client, tools: ProbeTools, stop: threading.Event
-) -> "WorkloadMonitor":
+) -> WorkloadMonitor:
     from guards.workloads.monitor import WorkloadMonitor, make_session_factory
     from guards.workloads.surveyor import SURVEY_TIMEOUT
 
@@ -168,7 +168,7 @@ class _HeartbeatSource:
         return self._monitor.start_and_get_latest(self.stop)
 
     @cached_property
-    def _monitor(self) -> "HeartbeatMonitor":
+    def _monitor(self) -> HeartbeatMonitor:
         from guards.checks.credentials import mounted_secret_reader
         from guards.checks.heartbeats import HeartbeatMonitor, list_leases
         from guards.checks.session import WorkloadCluster

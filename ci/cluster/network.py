@@ -4,7 +4,6 @@ A namespace is a property of a thread: threads and child processes inherit it, a
 Without root there is no namespace, and levels `api` and `argo`, which configure no network, run on the host.
 """
 
-import ctypes
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,7 +17,6 @@ TALOS_ROUTE = ("local", f"{TALOS_SUBNET}.0.0/16", "dev", "lo")
 
 This also works for pods.
 """
-_CLONE_NEWNET = 0x40000000
 _CURRENT = Path("/proc/thread-self/ns/net")
 _ORIGINAL = os.open(_CURRENT, os.O_RDONLY) if _CURRENT.exists() else None
 """A file descriptor of the network namespace in which this process started. None on systems other than Linux."""
@@ -92,6 +90,4 @@ def _restored() -> Iterator[None]:
 def _switch(descriptor: int) -> None:
     if os.path.samestat(os.fstat(descriptor), _CURRENT.stat()):
         return  # setns needs root even when it would change nothing
-    if ctypes.CDLL(None, use_errno=True).setns(descriptor, _CLONE_NEWNET):  # os.setns needs Python 3.12
-        code = ctypes.get_errno()
-        raise OSError(code, f"cannot switch the network namespace: {os.strerror(code)}")
+    os.setns(descriptor, os.CLONE_NEWNET)

@@ -79,7 +79,7 @@ def start_time(pid: int) -> int | None:
     """Return a process's start time in ticks since boot, or None if it does not exist or is a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     fields = stat.rpartition(")")[2].split()  # the name in brackets may hold blanks
     return None if fields[0] in "ZX" else int(fields[19])

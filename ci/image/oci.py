@@ -30,11 +30,11 @@ class Layer:
     packed: str | None = None
 
     @classmethod
-    def of(cls, path: Path, packed: str | None = None) -> "Layer":
+    def of(cls, path: Path, packed: str | None = None) -> Layer:
         with path.open("rb") as content:
             return cls(path, f"sha256:{hashlib.file_digest(content, 'sha256').hexdigest()}", packed)
 
-    def compressed(self, target: Path) -> "Layer":
+    def compressed(self, target: Path) -> Layer:
         """Return a gzip-compressed copy of the layer for a registry, about a third of the size."""
         with (
             self.path.open("rb") as content,

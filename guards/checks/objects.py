@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from guards.checks.expression import Expression
 from guards.checks.outcome import CheckOutcome, CheckState, summarize_failures
@@ -13,7 +13,6 @@ from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 
 NAMESPACE = Kind("Namespace", "", "namespaces", ("v1",))
-T = TypeVar("T")
 
 
 class ObjectReader(Protocol):
@@ -23,7 +22,7 @@ class ObjectReader(Protocol):
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object: ...
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]: ...
 
 
 def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, namespace: str) -> CheckOutcome:

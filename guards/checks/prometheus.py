@@ -117,7 +117,7 @@ def evaluate_response(response: Response, url: str) -> CheckOutcome:
             return _evaluate_result(body["data"])
         if body["status"] == "error":
             return CheckOutcome(CheckState.FAILING, f"query failed: {body['error']}")
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         pass  # the body has another shape, which is reported below
 
     message = f"{url}: HTTP {response.status}, not a Prometheus query result"

@@ -185,5 +185,5 @@ def _write_pem(entry: Object, key: str, folder: Path, origin: str) -> str | None
         return None
     try:
         return write_optional_file(folder / key, base64.b64decode(entry[key]))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise UnusableCredential(f"{origin}: {key} is not base64") from None

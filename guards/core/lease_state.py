@@ -122,7 +122,7 @@ class LastRun:
     exit: int | None
     message: Annotated[str, stored_as("sentence")]
     recorded_at: Annotated[datetime, stored_as("at")]
-    earlier_failed_run: Annotated["LastRun | None", stored_as("earlier")] = None
+    earlier_failed_run: Annotated[LastRun | None, stored_as("earlier")] = None
     """The result of an older, failed run.
 
     It is kept until a later run has supervised all the pools of that failed run.

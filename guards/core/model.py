@@ -21,7 +21,7 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from itertools import groupby
 from operator import attrgetter
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from guards.core.evidence import TalosAnswers
 from guards.core.heartbeats import Heartbeats
@@ -35,7 +35,6 @@ from guards.shared.messages import cli_hints
 from guards.shared.naming import HOLD_ANNOTATION, PAUSED_ANNOTATION, SKIP_REMEDIATION
 from guards.shared.values import Boot, MachineDeletion, Ready, Reference
 
-T = TypeVar("T")
 _NO_REFERENCE = Reference("", "", "")
 
 
@@ -390,14 +389,14 @@ class ClusterFacts:
 class Memoizing:
     """A base class for immutable data that caches derived results, which are slow for thousands of machines."""
 
-    def memoize(self, compute: Callable[[Self], T]) -> T:
+    def memoize[T](self, compute: Callable[[Self], T]) -> T:
         """Return `compute(self)`, calling it only the first time."""
         if compute not in self.memoized_results:
             self.memoized_results[compute] = compute(self)
         result: T = self.memoized_results[compute]
         return result
 
-    def memoize_for(self, pool: Pool, compute: Callable[[Self, Pool], T]) -> T:
+    def memoize_for[T](self, pool: Pool, compute: Callable[[Self, Pool], T]) -> T:
         """Return `compute(self, pool)`, calling it only the first time for this very Pool object."""
         key = (compute, id(pool))
         if key not in self.memoized_results:
@@ -475,10 +474,7 @@ class Snapshot(Memoizing):
         return group_machines(self.machines, attrgetter("scope", "pool"))
 
 
-Key = TypeVar("Key")
-
-
-def group_machines(machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
+def group_machines[Key](machines: Iterable[Machine], key: Callable[[Machine], Key]) -> dict[Key, tuple[Machine, ...]]:
     groups: dict[Key, list[Machine]] = {}
     for value, adjacent in groupby(machines, key):  # sorted by name, so a pool's machines are mostly adjacent
         groups.setdefault(value, []).extend(adjacent)

@@ -177,7 +177,7 @@ class Poll(Memoizing):
             return self.parameters.control_plane_timeout
         return self.parameters.workers_timeout
 
-    def with_run_state(self, **changes: Any) -> "Poll":
+    def with_run_state(self, **changes: Any) -> Poll:
         """Return a copy of this poll with some fields of its run state changed.
 
         Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
@@ -187,11 +187,11 @@ class Poll(Memoizing):
             return self
         return self._copy(replace(self.run_state, **changes), keeps_results=True)
 
-    def with_other_run_state(self, run_state: RunState) -> "Poll":
+    def with_other_run_state(self, run_state: RunState) -> Poll:
         """Return a copy of this poll with another run state. If that differs, the rules are evaluated again."""
         return self._copy(run_state, keeps_results=bool(self.memoized_results) and run_state == self.run_state)
 
-    def _copy(self, run_state: RunState, *, keeps_results: bool) -> "Poll":
+    def _copy(self, run_state: RunState, *, keeps_results: bool) -> Poll:
         poll = Poll(self.snapshot, run_state, self.parameters)
         results = self.memoized_results.copy() if keeps_results else {}
         vars(poll).update(scopes=self.scopes, pools=self.pools, machines=self.machines, memoized_results=results)

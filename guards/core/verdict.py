@@ -76,7 +76,7 @@ class Finding:
         return sentences.format_with_remedies(self.text, self.remedies)
 
     @property
-    def brief(self) -> "Finding":
+    def brief(self) -> Finding:
         """The finding as it can be quoted later: without details and remedies."""
         return replace(self, text=self.gist or self.text, remedies=())
 
@@ -220,16 +220,16 @@ class Verdict:
     @classmethod
     def failed(
         cls, code: Exit, causes: Iterable[Finding], findings: tuple[Finding, ...] = (), commands: tuple[str, ...] = ()
-    ) -> "Verdict":
+    ) -> Verdict:
         """Return a verdict that fails the step with this exit code. `findings` are only logged."""
         undecided = cls(exit=None, message="", findings=findings, pause_commands=commands)
         return undecided.with_failure(code, *causes)
 
-    def with_failure(self, code: Exit, *causes: Finding) -> "Verdict":
+    def with_failure(self, code: Exit, *causes: Finding) -> Verdict:
         """Return the verdict changed to fail for these causes alone."""
         return replace(self, exit=code, message=sentences.format_failure(causes), causes=causes, suspending_wait=None)
 
-    def with_findings(self, *more: Finding) -> "Verdict":
+    def with_findings(self, *more: Finding) -> Verdict:
         """Return a copy with more findings in its status message. Meant for a verdict that ends the step."""
         code = self.exit or Exit.DONE
         result = Result(code, self.message, causes=self.causes, notes=self.notes).adding(*more)
@@ -272,7 +272,7 @@ class Result:
     """What the message of a success says besides that the step's machines are up to date. None for other messages."""
 
     @classmethod
-    def failed(cls, code: Exit, *causes: Finding, label: str = "") -> "Result":
+    def failed(cls, code: Exit, *causes: Finding, label: str = "") -> Result:
         return cls(code, sentences.format_failure(causes, label), causes=causes, label=label)
 
     @property
@@ -287,7 +287,7 @@ class Result:
             return self.causes
         return (Finding(_NO_RULE, self.reason.removesuffix(".")),)
 
-    def adding(self, *more: Finding) -> "Result":
+    def adding(self, *more: Finding) -> Result:
         """Return the result with further findings in its status message."""
         if not more:
             return self
@@ -298,7 +298,7 @@ class Result:
         causes = (*self.findings, *more)
         return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)
 
-    def noting(self, *notes: str) -> "Result":
+    def noting(self, *notes: str) -> Result:
         """Return a copy with the notes appended to its status message. Empty notes are ignored."""
         findings = [Finding(_NO_RULE, note) for note in notes if note]
         return self.adding(*findings)

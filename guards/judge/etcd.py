@@ -32,7 +32,7 @@ class _Etcd(NamedTuple):
     is_certain: bool = True
     unlisted_talos: Version | None = None  # set if its Talos is newer than the table; `version` is then a minimum
 
-    def is_at_least(self, other: "_Etcd") -> bool:
+    def is_at_least(self, other: _Etcd) -> bool:
         """Return whether it is known to be no older than the other."""
         if other.unlisted_talos:
             return self.unlisted_talos is not None and self.unlisted_talos >= other.unlisted_talos

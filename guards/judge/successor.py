@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from guards.core.gate.preconditions.images import Image, ImageProblem
 from guards.core.model import Pool, Strategy
@@ -23,7 +23,6 @@ from guards.shared.versions import Version
 if TYPE_CHECKING:
     from guards.talos.talosctl import Talosctl
 
-T = TypeVar("T")
 
 NO_LOCATION = SourceLocation("", 0)  # of a value that was not read from a file
 SERVER_KEYS = ("configPatches", "strategicPatches", "environmentRef")
@@ -107,7 +106,7 @@ def parse_patch_text(text: YamlNode) -> list[YamlNode]:
     """Return the YAML documents in a string. Raises InvalidPatchYaml."""
     try:
         return list(yaml_reading.parse_documents(text.value, text.place.path, text.place.line))
-    except (yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError):
+    except yaml_reading.InvalidYaml, yaml_reading.YamlLimitExceeded, RecursionError, ValueError:
         # The parser's error is dropped, because it can quote a secret in the patch.
         raise InvalidPatchYaml("is not YAML", text.place) from None
 
@@ -118,7 +117,7 @@ class Capabilities:
 
     parse_documents: Callable[[YamlNode], list[YamlNode]] = parse_patch_text
     """Parses a patch. Commands that read files supply one that keeps the lines."""
-    get_talosctl: "Callable[[], Talosctl] | None" = None  # may raise TalosctlUnavailable
+    get_talosctl: Callable[[], Talosctl] | None = None  # may raise TalosctlUnavailable
     look_up_image: Callable[[Image], ImageProblem | None] | None = None  # returns None if the image exists
     assumes_tested_provider: bool = True
     """Whether an unknown Talos bootstrap provider counts as the tested one. A run must not fail on that alone."""
@@ -150,8 +149,8 @@ class Successor:
     kubeadm_provider_version: str = ""  # of the control-plane provider, such as `v1.12.3`; empty if it is unknown
     skipped_preflight_checks: tuple[str, ...] = ()  # those that Cluster API skips for a MachineDeployment
     is_rolling: bool = False  # whether the pool's machines are known to be replaced
-    control_plane: "Successor | None" = None  # for a MachineDeployment, the next machine of its control plane
-    before_change: "Successor | None" = None  # the same pool
+    control_plane: Successor | None = None  # for a MachineDeployment, the next machine of its control plane
+    before_change: Successor | None = None  # the same pool
     members: tuple[Member, ...] | None = None  # for a Talos control plane, the etcd members that it would join
     capabilities: Capabilities = field(default_factory=Capabilities)
     _results: dict[Hashable, Any] = field(default_factory=dict, init=False, compare=False)
@@ -190,7 +189,7 @@ class Successor:
             return "default"  # Sidero's fallback if neither names an Environment
         return ""
 
-    def cached(self, derive: Callable[["Successor"], T]) -> T:
+    def cached[T](self, derive: Callable[[Successor], T]) -> T:
         """Return `derive(self)`, computed once for all rules."""
         if derive not in self._results:
             self._results[derive] = derive(self)

@@ -62,7 +62,7 @@ def require_images(successor: Successor) -> dict[str, RequiredImage]:
     """
     try:
         return successor.cached(_find_images)
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         # A patch can have any shape, and the original message could quote a secret.
         raise ValueError("the images cannot be determined from the Talos patches") from None
 

@@ -39,7 +39,7 @@ class Kind:
     versions: tuple[str, ...]
     field_selector: str = ""  # sent with each list and watch request; empty for all objects
 
-    def where(self, field: str, value: str) -> "Kind":
+    def where(self, field: str, value: str) -> Kind:
         """Return the kind for a list of only those objects that have this value, which must be a Kubernetes name."""
         return Kind(self.name, self.group, self.plural, self.versions, field_selector=f"{field}={value}")
 

@@ -166,7 +166,7 @@ def get_time(obj: Object, *path: str) -> datetime | None:
         )
     try:
         return datetime.fromisoformat(value).astimezone(UTC)
-    except (ValueError, OverflowError):  # an impossible date, such as day 45
+    except ValueError, OverflowError:  # an impossible date, such as day 45
         raise field_error(obj, f"{'.'.join(path)} is {value!r}, which is not a valid timestamp", path) from None
 
 

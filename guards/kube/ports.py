@@ -2,12 +2,10 @@
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from guards.kube.access import Kind
 from guards.shared.values import Boot
-
-T = TypeVar("T")
 
 Object = dict[str, Any]
 """One API object as JSON, exactly as the API server sends it."""
@@ -34,7 +32,7 @@ class ManagementCluster(Protocol):
         """Return one object. Raise NotFound if it does not exist."""
         ...
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: "Callable[[Object], T]") -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         """List the objects that have these labels (`key=value`), and return the result of calling `read` on each.
 
         The raw objects are not kept. The list is complete and consistent, or an error is raised. A partial list is

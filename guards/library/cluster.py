@@ -82,7 +82,7 @@ class Machine:
 class Cluster:
     """A Cluster API cluster that can only be read. Get one from `Cluster.connect` or `Cluster.from_objects`."""
 
-    def __init__(self, opener: Opener, values: Mapping[str, str], live: "_LiveSource | None" = None) -> None:
+    def __init__(self, opener: Opener, values: Mapping[str, str], live: _LiveSource | None = None) -> None:
         self._open = opener
         self._live = live
         self._run_parameters = dict(values)
@@ -98,7 +98,7 @@ class Cluster:
         workflow_namespace: str | None = None,
         kubeconfig: str | os.PathLike[str] | None = None,
         context: str | None = None,
-    ) -> "Cluster":
+    ) -> Cluster:
         """Return a live cluster, with the settings of the installed WorkflowTemplate. Each later call reads it anew.
 
         In a pod it uses the pod's ServiceAccount, and elsewhere a kubeconfig. If the orchestrator is not installed, the
@@ -133,7 +133,7 @@ class Cluster:
     @classmethod
     def from_objects(
         cls, objects: Mapping[str, Any] | Sequence[Any], cluster: str | None = None, *, at: datetime | None = None
-    ) -> "Cluster":
+    ) -> Cluster:
         """Return a recorded cluster. Nothing is contacted, and no time passes in it.
 
         It has the gate if its RolloutPermit is among the objects. If the WorkflowTemplate is, its settings apply.
@@ -336,6 +336,6 @@ def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
 def _exists(api: ManagementCluster, kind: Kind, namespace: str, name: str) -> bool:
     try:
         api.get(kind, namespace, name)
-    except (NotFound, NotServed):
+    except NotFound, NotServed:
         return False
     return True

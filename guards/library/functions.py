@@ -165,7 +165,7 @@ def _format_overrides(cluster: Cluster, run_parameters: RunParameters | None) ->
     return overrides
 
 
-def _open_checks(cluster: Cluster, reader: _Reader) -> "CheckReader | None":
+def _open_checks(cluster: Cluster, reader: _Reader) -> CheckReader | None:
     """Return the reader of the cluster's checks, or None if it has none. Raise GuardError if it is not live."""
     parameters = reader.observer.parameters
     checks = parameters.checks
@@ -181,7 +181,7 @@ def _open_checks(cluster: Cluster, reader: _Reader) -> "CheckReader | None":
     return CheckReader(reader.api, reader.clock, parameters, *cluster._live)
 
 
-def _poll_until_settled(reader: _Reader, checks: "CheckReader | None", limit: timedelta) -> verdict.Result:
+def _poll_until_settled(reader: _Reader, checks: CheckReader | None, limit: timedelta) -> verdict.Result:
     """Poll until the cluster is settled or `limit` has passed. An outage is raised only if it affects the last poll."""
     started_at = reader.clock.now()
     settled_since = None  # of the machines, on the API server's clock

@@ -37,7 +37,7 @@ class Remedy:
     """The shell command that carries it out. Empty if it is done by hand or in git."""
     loss: Literal["nothing", "safeguards", "data", "quorum"]
     """What it can lose."""
-    first: "tuple[Remedy, ...]" = ()
+    first: tuple[Remedy, ...] = ()
     """The steps that must come before it, in order."""
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime, timedelta
 from itertools import chain
-from typing import NoReturn, Self, TypeVar
+from typing import NoReturn, Self
 
 from guards.kube.access import (
     CLUSTER,
@@ -29,8 +29,6 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.library.results import GuardError
 from guards.shared.messages.text import short_repr
 from guards.shared.naming import CLUSTER_LABEL
-
-T = TypeVar("T")
 
 _RECORD_COMMAND = "kubectl get cluster-api -n NAMESPACE -o json"
 """The command that records a cluster. Cluster API and its providers put their kinds in the category `cluster-api`."""
@@ -71,7 +69,7 @@ class ReadOnlyCluster(_RejectWrites):
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         return self._cluster.get(kind, namespace, name)
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         return self._cluster.list(kind, namespace, labels, read)
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
@@ -110,7 +108,7 @@ class Recording(_RejectWrites):
         except Malformed as error:
             raise attribute_to_object(error, chain.from_iterable(self._by_kind.values())) from None
 
-    def objects_of_kind(self, kind: Kind) -> "list[Object]":
+    def objects_of_kind(self, kind: Kind) -> list[Object]:
         """Return the objects of a kind in all namespaces."""
         return self._by_kind.get((kind.group, kind.name), [])
 
@@ -133,7 +131,7 @@ class Recording(_RejectWrites):
                 return resource
         raise NotFound(f"{kind} {namespace}/{name} was not recorded")
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         selector = dict(term.split("=", 1) for term in labels.split(",") if term)
         matching = []
         for resource in self._in_namespace(kind, namespace):

@@ -88,7 +88,7 @@ class Journal:
         self._lock = threading.Lock()
 
     @classmethod
-    def for_pod(cls, environment: Mapping[str, str]) -> "Journal":
+    def for_pod(cls, environment: Mapping[str, str]) -> Journal:
         """Return a Journal that writes all the files that Argo and Kubernetes read from a pod."""
         progress_path = environment.get("ARGO_PROGRESS_FILE")
         termination_log = TERMINATION_LOG if os.access(TERMINATION_LOG, os.W_OK) else None

@@ -1,7 +1,6 @@
 """The log of one step attempt, stored as a Workflow output. Middle lines are dropped to fit a size limit."""
 
 from collections import deque
-from typing import Generic, TypeVar
 
 from guards.shared.messages.text import truncate_bytes
 
@@ -15,10 +14,8 @@ Argo keeps outputs in the Workflow object, which it compresses above 1 MiB.
 
 _MARKER_BYTES = 40  # reserved for the line that replaces the omitted lines
 
-T = TypeVar("T")
 
-
-class HeadTailBuffer(Generic[T]):
+class HeadTailBuffer[T]:
     """A buffer that keeps the beginning and the end of a growing sequence, and drops the items in the middle.
 
     The beginning and the end may each take up to `bytes_per_end` bytes.

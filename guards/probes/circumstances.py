@@ -83,7 +83,7 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
             modes.add(mode)
         host_kind = context.cluster.discovered(METAL3_GROUP, "BareMetalHost")
         hosts = context.list_by_name(host_kind, context.namespace)
-    except (Forbidden, NotServed):  # only `preconditions.hosts` lets a run list the hosts
+    except Forbidden, NotServed:  # only `preconditions.hosts` lets a run list the hosts
         return modes
 
     for host in hosts.values():

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.core.model import Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome
@@ -18,8 +18,6 @@ from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.values import Reference, TalosInstallation
 from guards.talos.ports import TalosHosts
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +59,7 @@ class ProbeContext:
     def namespace(self) -> str:
         return self.snapshot.cluster.namespace
 
-    def read_once(self, read: Callable[["ProbeContext"], T]) -> T:
+    def read_once[T](self, read: Callable[[ProbeContext], T]) -> T:
         """Call `read` with this context and cache its result, so that all pools share one call."""
         return self.cached(read, lambda: read(self))
 
@@ -70,7 +68,7 @@ class ProbeContext:
         key = (kind, namespace, labels)
         return self.cached(key, lambda: dict(self.cluster.list(kind, namespace, labels, _with_name)))
 
-    def cached(self, key: Hashable, read: Callable[[], T]) -> T:
+    def cached[T](self, key: Hashable, read: Callable[[], T]) -> T:
         """Return the result of `read`, cached under `key` for one evaluation of the preconditions.
 
         An API error is cached too, and raised again on later calls.

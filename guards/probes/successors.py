@@ -28,7 +28,7 @@ def check_templates(context: ProbeContext, pool: Pool) -> Iterator[PreconditionO
     capabilities = Capabilities(assumes_tested_provider=False, cache=context.process_cache)
     try:
         successor = read_successor(context, pool, capabilities)
-    except (Unauthenticated, VersionRegressed):
+    except Unauthenticated, VersionRegressed:
         raise
     except KubeError:  # the `references` or `images` probe has read the same objects, and reports the error
         return

@@ -7,7 +7,6 @@ read does not raise: it returns a `FailedRead`, which the probe reports with the
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
 
 from guards.checks.outcome import MissingKubeconfig, UnusableCredential
 from guards.checks.session import WorkloadCluster
@@ -19,8 +18,6 @@ from guards.probes.context import ProbeContext
 from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.workload_access import WORKLOAD_READ_SECONDS
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
 class FailedRead:
@@ -31,7 +28,7 @@ class FailedRead:
     lacks_kubeconfig: bool = False
 
 
-def read_workload_cluster(context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | FailedRead:
+def read_workload_cluster[T](context: ProbeContext, secret: str, read: Callable[[Client], T]) -> T | FailedRead:
     """Call `read` with a client for the kubeconfig in `secret`. Return its result, or the cause of a failure."""
     new_workload = WorkloadCluster(context.namespace, context.snapshot.cluster.name, context.tools.secrets)
     workload: WorkloadCluster = context.process_cache.setdefault("workload-cluster", new_workload)

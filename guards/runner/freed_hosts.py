@@ -77,7 +77,7 @@ class FreedHostTracker:
     cluster: ManagementCluster
     clock: Clock
     session: LeaseSession
-    rebooter: "HostRebooter"
+    rebooter: HostRebooter
     _servers_read_at: datetime | None = None
     _reboots_tried_at: datetime | None = None
 

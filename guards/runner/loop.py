@@ -42,7 +42,7 @@ def supervise(
     poller: Poller,
     first_snapshot: Snapshot,
     session: Session,
-    remediator: "Remediator | None" = None,
+    remediator: Remediator | None = None,
     notifier: Notifier | None = None,
 ) -> Result:
     """Monitor the step's control plane or workers until the rollout completes or a safety rule ends the step."""
@@ -78,7 +78,7 @@ class _Phases:
     """
 
     def __init__(
-        self, poller: Poller, session: Session, remediator: "Remediator | None", notifier: Notifier | None
+        self, poller: Poller, session: Session, remediator: Remediator | None, notifier: Notifier | None
     ) -> None:
         self._poller = poller
         self._session = session

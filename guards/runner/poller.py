@@ -12,7 +12,7 @@ reports a change or the period is over. A snapshot is put together in this order
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
@@ -39,8 +39,6 @@ Outages are expected in a self-managed cluster, where the rollout also upgrades 
 _RETRY_AFTER = timedelta(seconds=5)  # between two attempts during an outage
 _MIN_SLEEP = timedelta(milliseconds=1)  # a sleep ends once less than this is left
 
-T = TypeVar("T")
-
 
 @dataclass
 class Poller:
@@ -58,7 +56,7 @@ class Poller:
     get_heartbeats: Callable[[], Heartbeats | None] = lambda: None
     get_host_boot: Callable[[], Boot | None] = lambda: None  # to detect jumps of the clock
     workload_source: WorkloadSource | None = None
-    etcd_reader: "EtcdReader | None" = None
+    etcd_reader: EtcdReader | None = None
     _changed_kinds: frozenset[Kind] = field(default_factory=frozenset)  # reported by a watch since the last poll
     _unreachable_since: datetime | None = None
     _outage_exit_codes: set[Exit] = field(default_factory=set)  # of the errors during the current outage
@@ -76,7 +74,7 @@ class Poller:
         self._changed_kinds = frozenset()
         return snapshot
 
-    def call_with_retries(self, request: Callable[[], T]) -> T:
+    def call_with_retries[T](self, request: Callable[[], T]) -> T:
         """Return the result of the read-only call `request`, retrying through outages."""
         is_outage_handled = False
         while True:

@@ -71,8 +71,8 @@ class Remediator:
     talos: TalosMachines
     session: LeaseSession
     relist: Callable[[], Snapshot]  # relists all kinds in a single attempt; raises KubeError
-    _evidence: "EvidenceReader" = field(init=False)
-    _executor: "RemediationExecutor" = field(init=False)
+    _evidence: EvidenceReader = field(init=False)
+    _executor: RemediationExecutor = field(init=False)
     _blocking_findings: tuple[Finding, ...] = ()  # why the last poll took no action, for the message of a timeout
 
     def __post_init__(self) -> None:
@@ -343,9 +343,9 @@ class RemediationExecutor:
         except Forbidden:
             self.session.store(with_remediation_state(self.session.lock.lease_state, record, ActionState.REFUSED))
             raise
-        except (RequestRejected, Conflict, Invalid):
+        except RequestRejected, Conflict, Invalid:
             return ActionState.REFUSED
-        except (OutcomeUnknown, KubeError):  # also NotFound: the Machine is gone, and who deleted it is not known
+        except OutcomeUnknown, KubeError:  # also NotFound: the Machine is gone, and who deleted it is not known
             return ActionState.UNKNOWN
         return ActionState.SENT
 

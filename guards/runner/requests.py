@@ -213,7 +213,7 @@ def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, le
         return result
     try:
         record = read_request_record(cluster, poll.parameters)
-    except (KubeError, UnreadableLease):
+    except KubeError, UnreadableLease:
         return result  # the advice then makes no promise
 
     is_requested = is_request_of_run(record, poll.parameters.workflow_uid)
@@ -236,7 +236,7 @@ def _try_update_record(cluster: ManagementCluster, parameters: Parameters, chang
     """
     try:
         update_request_record(cluster, parameters, change)
-    except (Forbidden, NotFound, UnreadableLease):
+    except Forbidden, NotFound, UnreadableLease:
         return ""  # the Cluster has no Lease, or the run has failed with the same error
     except KubeError as error:
         return f"the end of the run could not be recorded: {error}"

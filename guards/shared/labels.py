@@ -28,7 +28,7 @@ class Selector:
                 return False
         return True
 
-    def may_overlap(self, other: "Selector") -> bool:
+    def may_overlap(self, other: Selector) -> bool:
         """Return whether both selectors could match the same object, judging by `matchLabels` only."""
         return all(other.match_labels.get(key, value) == value for key, value in self.match_labels.items())
 

@@ -32,14 +32,14 @@ class YamlNode:
     def is_quoted(self) -> bool:
         return self.style in ("'", '"')
 
-    def at(self, *path: str | int) -> "YamlNode | None":
+    def at(self, *path: str | int) -> YamlNode | None:
         """Return the node at the path, or None if it is absent or null."""
         node, missing_path = self.find_nearest(*path)
         if missing_path or node.value is None:
             return None
         return node
 
-    def find_nearest(self, *path: str | int) -> tuple["YamlNode", tuple[str | int, ...]]:
+    def find_nearest(self, *path: str | int) -> tuple[YamlNode, tuple[str | int, ...]]:
         """Return the deepest existing node on the path and the rest of the path, to locate an absent field."""
         node = self
         for depth, key in enumerate(path):
@@ -56,12 +56,12 @@ class YamlNode:
             return ""
         return str(node.value)
 
-    def entries(self, *path: str | int) -> dict[str, "YamlNode"]:
+    def entries(self, *path: str | int) -> dict[str, YamlNode]:
         """Return the mapping at the path. Empty if it is absent or not a mapping."""
         node = self.at(*path)
         return node.value if node and isinstance(node.value, dict) else {}
 
-    def items(self, *path: str | int) -> list["YamlNode"]:
+    def items(self, *path: str | int) -> list[YamlNode]:
         """Return the list at the path. Empty if it is absent or not a list."""
         node = self.at(*path)
         return node.value if node and isinstance(node.value, list) else []
@@ -74,7 +74,7 @@ class YamlNode:
             return [node.to_python() for node in self.value]
         return self.value
 
-    def map_scalars(self, transform: Callable[["YamlNode"], "YamlNode"]) -> "YamlNode":
+    def map_scalars(self, transform: Callable[[YamlNode], YamlNode]) -> YamlNode:
         """Return a copy with `transform` applied to every scalar, or this node if nothing changed."""
         if isinstance(self.value, dict):
             content: Any = {key: node.map_scalars(transform) for key, node in self.value.items()}

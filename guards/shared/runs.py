@@ -16,7 +16,7 @@ class RunKind(StrEnum):
     """`--replace`, with or without `--machine`: it replaces one named machine, and no other."""
 
     @classmethod
-    def of(cls, *, replaced_machine: str, repair: bool, machines: tuple[str, ...]) -> "RunKind":
+    def of(cls, *, replaced_machine: str, repair: bool, machines: tuple[str, ...]) -> RunKind:
         """Return the kind of a run with these values of `--replace`, `--repair` and `--machine`."""
         if replaced_machine:
             return cls.REPLACE

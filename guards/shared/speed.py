@@ -5,15 +5,12 @@ import gc
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, wraps
-from typing import TYPE_CHECKING, TypeVar
-
-T = TypeVar("T")
-R = TypeVar("R")
+from typing import TYPE_CHECKING
 
 _ALLOCATIONS_BETWEEN_COLLECTIONS = 200_000  # Python's default is 700 or 2,000
 
 
-def remember_last(function: Callable[[T], R]) -> Callable[[T], R]:
+def remember_last[T, R](function: Callable[[T], R]) -> Callable[[T], R]:
     """Reuse the last result if the argument is the very same object. Both must be immutable.
 
     Unlike `lru_cache`, it takes arguments that are large or cannot be hashed.

@@ -7,16 +7,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
-from typing import Literal, TypeVar
+from typing import Literal
 
 _BOOT_TIME_TOLERANCE_SECONDS = 5
 """The seconds by which two reports of the same boot time may differ, because the host adjusts its clock."""
 
-Key = TypeVar("Key")
-Value = TypeVar("Value")
 
-
-class FrozenMap(Mapping[Key, Value]):
+class FrozenMap[Key, Value](Mapping[Key, Value]):
     """An immutable mapping. Unlike a `MappingProxyType`, it can be hashed and copied."""
 
     def __init__(self, entries: Mapping[Key, Value]) -> None:

@@ -32,12 +32,12 @@ class Version(tuple[int, ...]):
         return f"v{self}"
 
     @property
-    def minor(self) -> "Version":
+    def minor(self) -> Version:
         """The minor version, such as 1.35 for 1.35.2."""
         return Version(*self[:2])
 
     @property
-    def release(self) -> "Version":
+    def release(self) -> Version:
         """The version without the numbers of a suffix."""
         return Version(*self[:_COMPLETE_LENGTH])
 
@@ -45,11 +45,11 @@ class Version(tuple[int, ...]):
     def has_patch(self) -> bool:
         return len(self) >= _COMPLETE_LENGTH
 
-    def add_minors(self, count: int) -> "Version":
+    def add_minors(self, count: int) -> Version:
         """Return the minor version that is `count` later, or earlier if that is negative."""
         return Version(self[0], self[1] + count)
 
-    def agrees_with(self, other: "Version") -> bool:
+    def agrees_with(self, other: Version) -> bool:
         """Return whether the numbers that both versions have are equal, as for 1.34 and 1.34.2."""
         return self[: len(other)] == other[: len(self)]
 

@@ -189,7 +189,7 @@ def get_lease(world: World, name: str) -> StoredObject:
     return lease
 
 
-def cut_management_api(simulation: "Simulation", seconds: float) -> None:
+def cut_management_api(simulation: Simulation, seconds: float) -> None:
     """Make the management API unreachable for `seconds`, while the controllers keep running."""
     simulation.reachable = False
 

@@ -19,7 +19,7 @@ class ObjectRecord:
     created_at: datetime
     labels: dict[str, str] = field(default_factory=dict)
     annotations: dict[str, str] = field(default_factory=dict)
-    owner: "ObjectRecord | None" = None
+    owner: ObjectRecord | None = None
     generation: int = 1
     observed_generation: int = 1
     resource_version: int = 0

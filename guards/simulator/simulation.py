@@ -19,7 +19,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 from operator import attrgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from guards.kube.access import CONTROL_PLANE_GROUP, EVENT, INFRA_GROUP, READ_VERBS, ROLLOUT_PERMIT, Kind, pluralize_kind
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed, Unreachable
@@ -37,8 +37,6 @@ from guards.simulator.wire import community
 from guards.simulator.wire.objects import api_version
 from guards.simulator.wire.render import omit_status_parts, render
 from guards.simulator.world import World
-
-T = TypeVar("T")
 
 RUN_NAMESPACE = "argo"
 UNMANAGED_KIND_VERSIONS = {
@@ -172,7 +170,7 @@ class Simulation(World):
         version = self._admit_request("get", kind, namespace, name)
         return self._render_at_version(self._get_record(kind, namespace, name), version)
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._admit_request("list", kind, namespace)
         key, change_count = (kind.name, version, labels), self.change_counts[kind.name]
         cached = self._list_cache.get(key)

@@ -78,7 +78,7 @@ class SimulatedTalos:
                 etcd_views[target.uid] = self._etcd_view(address, responder)
         return TalosAnswers(begun_at=self._world.now(), machines=answers, etcd=etcd_views)
 
-    def connect(self, machine: TalosAnswer) -> "SimulatedChannel":
+    def connect(self, machine: TalosAnswer) -> SimulatedChannel:
         """Open a channel to a machine that has answered. Raise NotConnected if it has rebooted or changed since."""
         address = machine.address
         responder = self._responder_at(address)

@@ -37,7 +37,7 @@ class Timings:
     latency: SecondsRange
     """From a change of a watched object to the controller's next reconcile."""
 
-    def scaled(self, starting: float | None, deleting: float | None) -> "Timings":
+    def scaled(self, starting: float | None, deleting: float | None) -> Timings:
         """Return timings with which a machine is Ready in about `starting` seconds, and gone in about `deleting`.
 
         The steps after the Node has registered can be shortened but are never lengthened. A longer start is meant to
@@ -123,7 +123,7 @@ class MachineTimings:
     finalize: float
     reboot: float
 
-    def without_boot_hangs(self, defaults: "MachineTimings") -> "MachineTimings":
+    def without_boot_hangs(self, defaults: MachineTimings) -> MachineTimings:
         """Return a copy in which each boot step that would hang (NEVER) takes its duration from `defaults`."""
         durations = {}
         for step in ("boot", "settle", "ready"):

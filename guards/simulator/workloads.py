@@ -1,14 +1,11 @@
 """A simulated workload cluster: the machines' Nodes, one DaemonSet, and the static pods of the control plane."""
 
 from collections.abc import Callable, Iterator
-from typing import TypeVar
 
 from guards.kube.access import Kind
 from guards.kube.ports import Object
 from guards.simulator.records import Node
 from guards.simulator.state import ClusterState
-
-T = TypeVar("T")
 
 NAMESPACE = "simulated"
 DAEMON_SET = "node-driver"
@@ -30,7 +27,7 @@ class SimulatedWorkloads:
     def has_new_node(self) -> bool:
         return any(machine.is_serving and machine not in self._old_machines for machine in self._world.machines())
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         candidates = self._render(kind.name, kind.field_selector)
         return [read(each) for each in candidates if _is_selected(each, namespace, labels, kind.field_selector)]
 

@@ -153,7 +153,7 @@ def _read_lease_state(environment: Environment, parameters: Parameters) -> Lease
     """Return the state stored in the Lease, or None if it cannot be read."""
     try:
         lease_state, _holder = LeaseLock(environment.cluster, environment.clock, parameters).read_without_acquiring()
-    except (KubeError, UnreadableLease):
+    except KubeError, UnreadableLease:
         return None
     return lease_state
 

@@ -181,7 +181,7 @@ def _find_credential_problem(environment: Environment, parameters: Parameters) -
 
 def _new_remediator(
     environment: Environment, poller: Poller, session: LeaseSession, snapshot: Snapshot, *, uses_lease: bool
-) -> "Remediator | None":
+) -> Remediator | None:
     """Create the Remediator, which reboots or deletes stuck machines. None if this Cluster cannot have one.
 
     If the run may delete Machines, first check that it has the RBAC permission to do so. The class is imported here, so

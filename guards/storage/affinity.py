@@ -108,7 +108,7 @@ def _is_met(requirement: Requirement, actual: Mapping[str, str]) -> bool:
         return meets_expression(actual.get(key), operator, values)
     try:
         difference = int(actual[key]) - int(values[0])
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return False  # a label that is missing or is not a number is neither greater nor less
     return difference > 0 if operator == "Gt" else difference < 0
 

@@ -7,7 +7,6 @@ is logged, and none is based on an outdated reading. Deadlines are values of the
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.messages.cli_hints import cli_hint
@@ -20,8 +19,6 @@ from guards.storage.steps import (
     StorageRecord,
     StorageSystem,
 )
-
-T = TypeVar("T")
 
 FINAL_RELEASE_SECONDS = 30.0
 """For how many seconds a step that has failed tries to undo what was prepared."""
@@ -41,7 +38,7 @@ class StorageExecutor:
     monotonic: Callable[[], float]
     has_write_access: bool
 
-    def for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> "StorageExecutor":
+    def for_machine(self, receipt: Receipt, receipts: Iterable[Receipt]) -> StorageExecutor:
         """Return an executor for the machine of `receipt`, which also knows the records in the other `receipts`."""
         context = replace(
             self.context,
@@ -51,10 +48,10 @@ class StorageExecutor:
         )
         return replace(self, context=context)
 
-    def retry(self, attempt: Callable[[], T], deadline: float) -> T:
+    def retry[T](self, attempt: Callable[[], T], deadline: float) -> T:
         return retry(self.context, self.monotonic, attempt, deadline)
 
-    def apply(self, plan: Callable[[StepContext, T], list[StorageAction]], record: T) -> list[StorageAction]:
+    def apply[T](self, plan: Callable[[StepContext, T], list[StorageAction]], record: T) -> list[StorageAction]:
         """Apply and return the actions of `plan`. Raises Refused once the state that it read is too old."""
         started_at = self.monotonic()
         actions = plan(self.context, record)
@@ -92,7 +89,7 @@ class StorageExecutor:
             raise
 
 
-def retry(context: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
+def retry[T](context: StepContext, monotonic: Callable[[], float], attempt: Callable[[], T], deadline: float) -> T:
     """Repeat `attempt` until it succeeds. Raises Refused if a refusal is final, or lasts until the deadline."""
     last_logged = ""
     denials = 0

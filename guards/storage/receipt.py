@@ -80,7 +80,7 @@ def read_receipt(entry: StorageEntry, values: Mapping[str, str]) -> Receipt:
 
     try:
         receipt = _parse_receipt(values["prepared"])
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         raise Refused(f"{subject} is unreadable", final=True) from None
 
     if receipt.version != VERSION:
@@ -109,7 +109,7 @@ def read_other_receipts(entry: StorageEntry, values: Mapping[str, str]) -> list[
     for text in json.loads(values.get(OTHER_RECORDS_INPUT) or "[]"):
         try:
             receipt = _parse_receipt(text)
-        except (ValueError, zlib.error):
+        except ValueError, zlib.error:
             continue  # the step of that machine reports it
 
         owner = receipt_owner(entry, values)

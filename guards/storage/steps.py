@@ -57,7 +57,7 @@ class StepContext:
     sleep: Callable[[float], None]
     log: Callable[[str], None]
     """Writes a line to the step's log."""
-    other_records: tuple["StorageRecord", ...] = ()
+    other_records: tuple[StorageRecord, ...] = ()
     """In a retry, the records of the replacement's other machines. Those are gone, so their copies count as lost."""
     is_failed_successor: bool = False
     """Whether the record is that of a successor that did not work. The next successor inherits nothing from it."""

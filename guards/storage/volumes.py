@@ -6,7 +6,6 @@
 from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -28,7 +27,6 @@ NODE = Kind("Node", "", "nodes", ("v1",))
 POD = Kind("Pod", "", "pods", ("v1",))
 VOLUME = Kind("PersistentVolume", "", "persistentvolumes", ("v1",))
 
-T = TypeVar("T")
 
 MAX_NAMESPACE_REQUESTS = 100
 """For more namespaces than this, one list of all pods is quicker than a request for each."""
@@ -86,7 +84,7 @@ class Volume:
     created_at: datetime | None = None
 
 
-def list_pods_in(reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
+def list_pods_in[T](reader: Client, namespaces: Set[str], read: Callable[[Object], T]) -> list[T]:
     """Return the pods of these namespaces, each parsed by `read`."""
 
     def read_if_wanted(pod: Object) -> T | None:

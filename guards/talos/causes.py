@@ -116,7 +116,7 @@ def _first_unknown_key(heading: str, excerpt: str, knows_all_keys: Callable[[str
     """
     try:
         node = yaml.compose(excerpt, yaml.SafeLoader)
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return ""
 
     type_match = _DOCUMENT_TYPE.match(heading)
@@ -165,7 +165,7 @@ def _masked_error(message: str, patches: Sequence[str]) -> str:
     """
     try:
         secret_words = _SecretWords(patches)
-    except (yaml.YAMLError, RecursionError):
+    except yaml.YAMLError, RecursionError:
         return ""  # the values are unknown, so no word is safe
 
     output_tokens = []

@@ -20,7 +20,7 @@ from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from ssl import SSLContext
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.core.evidence import Credential, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers, TalosTarget, is_ip
 from guards.parameters import RebootMode
@@ -34,7 +34,6 @@ from guards.talos.rounds import query_all_machines
 from guards.talos.talos_pb2 import RebootRequest
 from guards.talos.talosconfig import TalosLogin, load_talosconfig
 
-T = TypeVar("T")
 IdentityCheck = Callable[[Connection], Coroutine[Any, Any, None]]
 """A function that raises NotConnected unless the expected machine answers on the connection."""
 
@@ -89,7 +88,7 @@ class TalosClient:
         etcd = {uid: responses[uid].etcd for uid in control_plane_uids}
         return TalosAnswers(begun_at, machines, etcd)
 
-    def connect(self, machine: TalosAnswer) -> "OpenChannel":
+    def connect(self, machine: TalosAnswer) -> OpenChannel:
         """Open a connection for a reboot. Raise NotConnected unless the hostname and boot time still match."""
 
         async def require_same_boot(connection: Connection) -> None:
@@ -102,7 +101,7 @@ class TalosClient:
 
         return self._channel(machine.address, machine.version, require_same_boot)
 
-    def _channel(self, address: str, version: str, verify: IdentityCheck) -> "OpenChannel":
+    def _channel(self, address: str, version: str, verify: IdentityCheck) -> OpenChannel:
         """Open a connection that passes `verify`. Raises NotConnected."""
         try:
             login = self._login()
@@ -131,7 +130,7 @@ class HostClient(TalosClient):
             return {host: [FailedQuery(NoAnswerReason.NOT_ASKED, str(error))] for host in addresses}
         return _run_coroutine(self._identify_all(addresses, login.ssl_context))
 
-    def connect_to(self, expected: TalosInstallation) -> "OpenChannel":
+    def connect_to(self, expected: TalosInstallation) -> OpenChannel:
         """Open a connection for a reboot. Raise NotConnected unless the expected installation and boot answer."""
 
         async def require_same_boot(connection: Connection) -> None:
@@ -237,7 +236,7 @@ async def _open_and_verify(connection: Connection, verify: IdentityCheck) -> Non
     await verify(connection)
 
 
-def _run_coroutine(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run_coroutine[T](coroutine: Coroutine[Any, Any, T]) -> T:
     with _runner() as runner:
         return runner.run(coroutine)
 

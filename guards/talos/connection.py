@@ -14,15 +14,13 @@ import ssl
 from collections.abc import Coroutine
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 from grpclib.client import Channel, Handler
 from grpclib.protocol import H2Protocol
 from h2.exceptions import ProtocolError
 
 from guards.talos.ports import MACHINE_QUERY_SECONDS
-
-T = TypeVar("T")
 
 # The phases of opening a connection, as error messages name them.
 CONNECT = "connect"
@@ -96,7 +94,7 @@ class Connection(Channel):
         self.operation = GREETING
         await self._http2.greeted
 
-    async def __aenter__(self) -> "Connection":
+    async def __aenter__(self) -> Connection:
         return self
 
     async def __aexit__(
@@ -160,7 +158,6 @@ class _GreetingProtocol(H2Protocol):
         self.connection.flush()
 
     def connection_lost(self, exc: BaseException | None) -> None:
-        self._transport = None  # grpclib closes it again now; Python 3.11.2 cannot abort it after that
         self.lost = self.lost or exc
         if self.greeted.done():
             super().connection_lost(exc)
@@ -191,7 +188,7 @@ def has_complete_greeting(data: bytes) -> bool:
     return len(data) >= _FRAME_HEADER_BYTES + length
 
 
-async def with_timeout(seconds: float, work: Coroutine[Any, Any, T]) -> T:
+async def with_timeout[T](seconds: float, work: Coroutine[Any, Any, T]) -> T:
     """Return the coroutine's result, or raise TimeoutError after `seconds` even if it ignores cancellation.
 
     asyncio.timeout is unsuitable: grpclib cancels its own task and swallows that, which breaks the cancellation count.

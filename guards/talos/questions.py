@@ -7,7 +7,6 @@ else socket, TLS and grpclib errors.
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Generic, TypeVar
 
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.message import Message
@@ -21,10 +20,6 @@ from guards.talos import talos_pb2 as talos
 from guards.talos.connection import Connection, with_timeout
 from guards.talos.cosi_pb2 import GetRequest, IdentitySpec, MachineStatusSpec, SystemInformationSpec
 from guards.talos.talos_pb2 import CPUStat, EtcdMember, EtcdMemberAlarm, EtcdMemberListRequest
-
-RequestT = TypeVar("RequestT", bound=Message)
-ReplyT = TypeVar("ReplyT", bound=Message)
-T = TypeVar("T")
 
 _MAX_BOOT_TIMESTAMP = 2**33  # the latest plausible boot time, in Unix seconds (the year 2242)
 
@@ -49,7 +44,7 @@ class InvalidResponse(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class GrpcMethod(Generic[RequestT, ReplyT]):
+class GrpcMethod[RequestT: Message, ReplyT: Message]:
     """A unary gRPC call, sent once with a timeout."""
 
     path: str
@@ -214,14 +209,14 @@ def _alarm_name(row: EtcdMemberAlarm) -> str:
     return f"alarm {row.alarm}"
 
 
-def _only_message(messages: Sequence[T]) -> T:
+def _only_message[T](messages: Sequence[T]) -> T:
     """Return the single entry of a reply. Talos sends one entry per machine, and only one machine was asked."""
     if len(messages) != 1:
         raise InvalidResponse(f"{len(messages)} messages instead of one")
     return messages[0]
 
 
-def _require_value(name: str, value: T) -> T:
+def _require_value[T](name: str, value: T) -> T:
     """Return `value`, or raise `InvalidResponse` if it is zero or empty, which means that the field was not sent."""
     if not value:
         raise InvalidResponse(f"no {name}")

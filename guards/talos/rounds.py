@@ -7,14 +7,12 @@ import asyncio
 from collections.abc import Coroutine, Sequence
 from dataclasses import dataclass
 from ssl import SSLContext
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosTarget, is_ip, is_same_host
 from guards.talos.connection import Connection, TalosTimeouts, with_timeout
 from guards.talos.no_answer import classify_failure, inspect_certificate
 from guards.talos.questions import query_etcd, query_machine
-
-T = TypeVar("T")
 
 _REASON_PRECEDENCE = (
     NoAnswerReason.DENIED,
@@ -134,7 +132,9 @@ class _MachineQuery:
         return not any(is_same_host(answer.hostname, other.node_name) for other in self.all_targets if other.node_name)
 
 
-async def _result_or_failure(connection: Connection, deadline: float, query: Coroutine[Any, Any, T]) -> T | FailedQuery:
+async def _result_or_failure[T](
+    connection: Connection, deadline: float, query: Coroutine[Any, Any, T]
+) -> T | FailedQuery:
     """Return the coroutine's result, or a `FailedQuery` if it fails or times out. A failure is never raised."""
     try:
         return await with_timeout(deadline - _loop_time(), query)

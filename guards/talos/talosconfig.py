@@ -90,7 +90,7 @@ def _parse_yaml(text: bytes) -> object:
     """Parse YAML, or return None if it is invalid. The parser's error is dropped, because it could quote the key."""
     try:
         return yaml.safe_load(text)
-    except (yaml.YAMLError, ValueError):
+    except yaml.YAMLError, ValueError:
         return None
 
 
@@ -144,7 +144,7 @@ def _load_authority(context: ssl.SSLContext, ca: bytes) -> bool:
     """Make the context trust the CA, and return whether that succeeded."""
     try:
         context.load_verify_locations(cadata=ca.decode("ascii"))
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         return False
     return True
 
@@ -159,6 +159,6 @@ def _load_key_pair(context: ssl.SSLContext, crt: bytes, key: bytes) -> bool:
         file.flush()
         try:
             context.load_cert_chain(file.name, password="")  # otherwise OpenSSL would prompt for one
-        except (ssl.SSLError, ValueError):
+        except ssl.SSLError, ValueError:
             return False
     return True

@@ -9,7 +9,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TypeVar
 
 from guards.checks.credentials import SecretReader
 from guards.checks.heartbeats import describe_read_error
@@ -39,8 +38,6 @@ from guards.workloads.node_tests import MissingNodeTest, NodeHistory, require_no
 from guards.workloads.node_verdicts import SURVEY_THREADS
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.surveyor import Surveyor
-
-T = TypeVar("T")
 
 _READ_TIMEOUT = timedelta(seconds=30)
 REFRESH_INTERVAL = timedelta(seconds=1)
@@ -180,7 +177,7 @@ class WorkloadMonitor:
         if previous is None or _has_usability_changed(previous, reading):
             self.on_new_reading()
 
-    def _read(self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
+    def _read[T](self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
         return read_cluster(self.session_factory, self.clock, evaluate)
 
 

@@ -69,7 +69,7 @@ class NodeRequirements:
     resource_names: frozenset[str] = frozenset()
     """The names of the extended resources and huge pages that the pod requests."""
 
-    def __or__(self, other: "NodeRequirements") -> "NodeRequirements":
+    def __or__(self, other: NodeRequirements) -> NodeRequirements:
         return NodeRequirements(
             mandatory_labels=self.mandatory_labels | other.mandatory_labels,
             node_affinity_terms=self.node_affinity_terms + other.node_affinity_terms,

@@ -177,7 +177,7 @@ class NodeTestReader:
             lines = recent = self._read_lines(pod, _MAX_RESULT_AGE, _RECENT_LINES)
             if self._needs_older_lines(recent, read_at):
                 lines = self._read_lines(pod, HISTORY, _HISTORY_LINES)
-        except (Invalid, NotFound):  # its container has not started, or the pod has just been deleted
+        except Invalid, NotFound:  # its container has not started, or the pod has just been deleted
             with self._lock:
                 reason = printable(self.view.with_latest_event(pod).unhealthy_reason, _MAX_DETAIL_CHARS)
             return _without_results(f"pod {pod.name} is not running: {reason}")

@@ -9,7 +9,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 from urllib.parse import quote
 
 from guards.core.workloads import STATIC_POD, RestartHistory, Workload
@@ -24,7 +24,6 @@ from guards.workloads.controllers import CONTROLLER_KINDS, Controller, read_cont
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, read_node_capabilities
 from guards.workloads.pods import Pod, describe_latest_event, read_pod
 
-T = TypeVar("T")
 SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
@@ -230,7 +229,7 @@ class WorkloadReader:
             self._pods_by_query[key] = self.client.list(kind, namespace, selector, read)
         return self._pods_by_query[key]
 
-    def _get_by_name(self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
+    def _get_by_name[T](self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
         """Return the object parsed by `read`, or None if it does not exist.
 
         It lists by name, which is as cheap as a `get`, so that the run needs only the `list` permission.
@@ -243,7 +242,7 @@ class WorkloadReader:
         return None
 
 
-def read_cluster(sessions: SessionFactory, clock: Clock, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
+def read_cluster[T](sessions: SessionFactory, clock: Clock, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
     """Call `evaluate` with a fresh view of the cluster. Return its result, or the error."""
     try:
         with sessions() as client:

@@ -33,7 +33,7 @@ class _PodTally:
     worst_pod: Pod | None = None  # one that is crashing, or else one that does not work
     usual_run: timedelta | None = None
 
-    def add(self, other: "_PodTally") -> None:
+    def add(self, other: _PodTally) -> None:
         self.works |= other.works
         if other.worst_pod and not (self.worst_pod and self.worst_pod.is_crashing):
             self.worst_pod = other.worst_pod

@@ -171,7 +171,7 @@ def python_api(names: Iterable[str]) -> Traits:
     for name in names:
         try:
             thing = pkgutil.resolve_name(name)
-        except (ImportError, AttributeError):
+        except ImportError, AttributeError:
             continue
         yield from signature(f"python {name}", thing)
         ours = [base for base in getattr(thing, "__mro__", ()) if base.__module__.startswith(("guards", "workflows"))]

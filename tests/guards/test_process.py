@@ -16,7 +16,7 @@ pytestmark = pytest.mark.thorough
 ROOT = Path(__file__).parents[2]
 
 
-def start(*arguments: str, **environment: str) -> "subprocess.Popen[str]":
+def start(*arguments: str, **environment: str) -> subprocess.Popen[str]:
     clean = {key: value for key, value in os.environ.items() if not key.startswith("CAPI_ROLLOUT_")}
     return subprocess.Popen(
         [sys.executable, "-m", "guards", *arguments],

@@ -63,7 +63,7 @@ class Host:
 
 @dataclass(eq=False)
 class Pod:
-    workload: "Workload"
+    workload: Workload
     name: str
     created: float
     revision: int
@@ -105,7 +105,7 @@ class Pod:
 class Workload:
     """A Deployment, StatefulSet, DaemonSet, Job or StaticPod."""
 
-    cluster: "WorkloadCluster"
+    cluster: WorkloadCluster
     kind: str
     name: str
     namespace: str = "shop"

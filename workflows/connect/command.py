@@ -122,7 +122,7 @@ def _confirm_warnings(warnings: list[str], *, yes: bool) -> None:
     confirm(yes=yes)
 
 
-def _print_manifests(request: "ConnectRequest", output: OutputFormat) -> None:
+def _print_manifests(request: ConnectRequest, output: OutputFormat) -> None:
     from workflows.connect import objects
     from workflows.yamls import plain as yamls
 

@@ -301,7 +301,7 @@ class ConnectRequest:
     """Whether a Python program has exported the manifests, and may have added hooks that `site` lacks."""
 
     @classmethod
-    def for_target(cls, site: Site, target: Target, *, undo: bool) -> "ConnectRequest":
+    def for_target(cls, site: Site, target: Target, *, undo: bool) -> ConnectRequest:
         """Return the request for the target cluster. Only with `undo` may the config file lack that cluster."""
         namespace = target.parameters.cluster_namespace
         name = target.parameters.cluster_name

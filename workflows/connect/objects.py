@@ -169,7 +169,7 @@ def _includes(live: object, desired: object) -> bool:
     if isinstance(live, dict) and isinstance(desired, dict):
         return all(_includes(live.get(key), value) for key, value in desired.items())
     if isinstance(live, list) and isinstance(desired, list):
-        return len(live) == len(desired) and all(map(_includes, live, desired))
+        return len(live) == len(desired) and all(map(_includes, live, desired, strict=True))
     return live == desired
 
 

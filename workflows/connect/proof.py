@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import replace
 from itertools import product
-from typing import TypeVar
 
 from guards.checks.credentials import bearer_authorization
 from guards.checks.outcome import UnusableCredential
@@ -29,7 +28,6 @@ from workflows.connect.kubeconfigs import Credential
 from workflows.connect.workload import WORKLOAD_LIMITS, open_kubeconfig_client
 from workflows.terminal.problem import CommandError
 
-T = TypeVar("T")
 MAX_ATTEMPTS = 60  # to ask whether Kubernetes has issued a token or noticed a role
 RETRY_SECONDS = 0.25
 
@@ -135,7 +133,7 @@ def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) ->
     return missing
 
 
-def _poll(client: Client, read: Callable[[], T], *, until: Callable[[T], object]) -> T:
+def _poll[T](client: Client, read: Callable[[], T], *, until: Callable[[T], object]) -> T:
     """Return the first result that satisfies `until`, or else the last one."""
     for _ in range(MAX_ATTEMPTS):
         result = read()

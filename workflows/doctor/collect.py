@@ -14,7 +14,6 @@ from dataclasses import replace
 from functools import cache, partial
 from itertools import chain
 from operator import call
-from typing import ParamSpec, TypeVar
 
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
@@ -48,8 +47,6 @@ from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
 
 _ANY_NAME = ""  # in an access review, it asks about every object of a kind
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 def collect_facts(client: Client, site: Site) -> DoctorFacts:
@@ -154,7 +151,7 @@ def _list_objects(client: Client, request: expected.ListRequest) -> list[Object]
     return client.list(kind, namespace, label_selector, lambda resource: {"kind": kind.name} | resource)
 
 
-def _result_or_error(request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | KubeError:
+def _result_or_error[**P, T](request: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T | KubeError:
     """Return the result or the error. `DoctorFacts` raises the error when a check needs that result."""
     try:
         return request(*args, **kwargs)

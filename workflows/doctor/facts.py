@@ -5,7 +5,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import TypeVar
 
 from guards.kube.access import CLUSTER, Kind
 from guards.kube.capi.control_planes import registry
@@ -24,8 +23,6 @@ from workflows.live.gate import PolicyTestResult
 from workflows.plan.self_managed import cluster_of_node
 from workflows.plan.undrained import ControlPlaneWorkloads
 from workflows.site import Cluster, Site
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -131,7 +128,7 @@ class DoctorFacts:
         return _unwrap(self.missing_permissions[account])
 
 
-def _unwrap(result: T | KubeError) -> T:
+def _unwrap[T](result: T | KubeError) -> T:
     if isinstance(result, KubeError):
         raise result
     return result

@@ -23,11 +23,11 @@ class ResultRow:
     upgrade_message: str = ""  # if a controller is too old: to which release to upgrade it, and how
     cluster_name: str = ""  # also the prefix of `message`; only `for_cluster` sets it
 
-    def for_cluster(self, cluster: str) -> "ResultRow":
+    def for_cluster(self, cluster: str) -> ResultRow:
         """Return this row for one cluster. The table merges the warnings that differ only in their cluster."""
         return replace(self, message=f"{cluster}: {self.message}", cluster_name=cluster)
 
-    def without_cluster(self) -> "ResultRow":
+    def without_cluster(self) -> ResultRow:
         return replace(self, message=self.message.removeprefix(f"{self.cluster_name}: "), cluster_name="")
 
 

@@ -27,7 +27,7 @@ class Change:
             return "create"
         return "delete" if self.new is None else "update"
 
-    def against(self, saved: str | None) -> "Change":
+    def against(self, saved: str | None) -> Change:
         """Return this change with `saved`, the file's unnormalized text, as its old text.
 
         The new text gets the same line endings and byte order mark, so that a Windows checkout keeps its format.

@@ -73,7 +73,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
         print_message(f"{len(exported.files)} files are up to date")
 
 
-def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) -> None:
+def _print_changes(exported: Exported, output: OutputFormat, *, diff: bool) -> None:
     """Print the changed files to standard output, in the requested format."""
     edits = []
     for todo in exported.todos:
@@ -92,7 +92,7 @@ def _print_changes(exported: "Exported", output: OutputFormat, *, diff: bool) ->
     print_output(document, output, table=text, name=paths, verbatim=True)  # verbatim, because a diff must apply
 
 
-def _print_notes(exported: "Exported", config: "Site") -> None:
+def _print_notes(exported: Exported, config: Site) -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
     from workflows.exporter.overlay import OVERLAY_ROOT
     from workflows.exporter.replacement_notes import new_pool_notes
@@ -127,7 +127,7 @@ def _format_export_command(site: Path, only: str | None, image: bool) -> str:
     return shlex.join(words)
 
 
-def _out_of_date_message(exported: "Exported", command: str) -> str:
+def _out_of_date_message(exported: Exported, command: str) -> str:
     parts = []
     if exported.changes:
         parts.append(f"{len(exported.changes)} of {len(exported.files)} files differ. Next: {command}")

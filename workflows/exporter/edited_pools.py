@@ -44,7 +44,7 @@ def _describe_edits(site: Site, root: Path, change: Change) -> Iterator[str]:
     try:
         old = parse_pools(change.old or "")
         actual = compute_checksums(old)
-    except (yaml.YAMLError, KeyError, TypeError):
+    except yaml.YAMLError, KeyError, TypeError:
         yield "it is no longer a list of Kubernetes objects"
         return
 

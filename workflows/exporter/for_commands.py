@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from workflows.site import Site
 
 
-def export_files(site: "Site", root: Path, *, check: bool, image: bool = False, only: str | None = None) -> "Exported":
+def export_files(site: Site, root: Path, *, check: bool, image: bool = False, only: str | None = None) -> Exported:
     """Export the site, and raise `CommandError` if that fails. The arguments are those of `workflows.export`."""
     # Imported here, because Hera takes a second to load and most commands do not need it.
     from workflows.exporter.files import HandWritten, OtherImage, Unreadable, Unwritable, export_to

@@ -71,7 +71,7 @@ def replacement_warnings(changes: Iterable[Change]) -> list[str]:
         old_pools = _parse_pools(change.old for change in pool_changes)
         new_pools = _parse_pools(change.new for change in pool_changes)
         pools_by_effect = _group_by_effect(old_pools, new_pools)
-    except (yaml.YAMLError, Malformed, AttributeError):  # the last one for a document that is no mapping
+    except yaml.YAMLError, Malformed, AttributeError:  # the last one for a document that is no mapping
         files = join_truncated(str(change.path) for change in pool_changes)
         return [f"warning: this export may replace machines: the old pools in {files} cannot be read", _ADVICE]
 

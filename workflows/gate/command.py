@@ -184,7 +184,7 @@ def approve(
 
 
 @contextmanager
-def _gate_editor(options: ClusterOptions, reason: str) -> "Iterator[GateEditor]":
+def _gate_editor(options: ClusterOptions, reason: str) -> Iterator[GateEditor]:
     """Connect to the management cluster, and yield the object that edits the selected cluster's gate."""
     from workflows.gate.change import GateEditor
 

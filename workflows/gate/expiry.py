@@ -52,7 +52,7 @@ def find_missing_backstop(cluster: ManagementCluster, run_namespace: str) -> str
     """Return why the backstop makes no passes, or "" if no reason is known."""
     try:
         cron = cluster.get(CRON_WORKFLOW, run_namespace, BACKSTOP_NAME)
-    except (NotFound, NotServed):
+    except NotFound, NotServed:
         return f"no backstop is installed in {run_namespace}"
     except KubeError:  # an emergency must not depend on the right to read it
         return ""

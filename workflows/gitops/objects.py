@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.kube.access import (
     ARGO_GROUP,
@@ -21,9 +21,6 @@ from guards.kube.capi.control_planes.adapter import Adapter
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
 _FLUX_HELM_GROUP = "helm.toolkit.fluxcd.io"
@@ -182,7 +179,7 @@ class Object:
         nearest_node, *_ = self.root.find_nearest(*path)
         return nearest_node.place
 
-    def with_root(self, root: YamlNode) -> "Object":
+    def with_root(self, root: YamlNode) -> Object:
         """Return a copy of the object with `root` as its content.
 
         The copy remembers the current name, because a later kustomize patch may still select the object by it.
@@ -191,7 +188,7 @@ class Object:
         return replace(self, root=root, former_names=(*self.former_names, current_name))
 
 
-def group_pairs(pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
+def group_pairs[K, T](pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
     """Group values by key, preserving their order."""
     groups: dict[K, list[T]] = {}
     for key, value in pairs:

@@ -94,7 +94,7 @@ class Tree:
     """What the rules could not check for lack of an input. The copies of a tree share the list."""
     talosctl_cache: dict[object, object] = field(default_factory=dict, repr=False)
     """The cached results of talosctl, keyed by its whole input. Several trees may share the cache."""
-    comparison_cache: "list[tuple[Tree, list[ObjectChange]]]" = field(default_factory=list, init=False, repr=False)
+    comparison_cache: list[tuple[Tree, list[ObjectChange]]] = field(default_factory=list, init=False, repr=False)
     """A cache of the earlier trees that this one was compared with, each with the objects that exist in both."""
     _indexes: dict[tuple[Callable[[Object], str], bool], _ObjectIndex] = field(default_factory=dict)
     """The cached results of `_index_objects`, by its arguments."""
@@ -170,7 +170,7 @@ class Tree:
     def used_real_paths(self) -> set[str]:
         return {os.path.realpath(path) for path in self.used_files}
 
-    def with_checked_appliers(self, *, reached: bool) -> "Tree":
+    def with_checked_appliers(self, *, reached: bool) -> Tree:
         """Return a copy in which the rules check the deployed appliers if `reached`, and otherwise all the others."""
         appliers = [applier for applier in self.appliers if applier.is_deployed is reached]
         return replace(self, checked_appliers=appliers, is_checking_deployed=reached)

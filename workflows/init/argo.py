@@ -78,7 +78,7 @@ def _read_instances(client: Client, deployments: list[Object]) -> set[_Instance]
             if find_container(deployment, CONTROLLER_IMAGE):
                 controllers.append(ArgoController(deployment, _read_config_map(client, deployment)))
         return {_instance_of(controller) for controller in controllers}
-    except (Forbidden, Malformed):
+    except Forbidden, Malformed:
         return set()
 
 
@@ -133,7 +133,7 @@ def find_other_installation(client: Client, namespace: str, argo_namespace: str)
     """
     try:
         sensor = client.get(SENSOR, namespace, TRIGGER_NAME)
-    except (Forbidden, NotFound, NotServed):
+    except Forbidden, NotFound, NotServed:
         return ""
     is_exported = all(get_label(sensor, key) == value for key, value in PART_OF_LABELS.items())
     if is_exported and runs_namespace(sensor) != argo_namespace:

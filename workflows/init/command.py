@@ -110,7 +110,7 @@ def init(  # noqa: PLR0913 - a parameter is a flag
     _print_result(site, config, draft.image)
 
 
-def _print_result(path: Path, config: "CreatedConfig", step_image: "Image") -> None:
+def _print_result(path: Path, config: CreatedConfig, step_image: Image) -> None:
     """Print the notes on the new config file, the clusters that it lists, and what to do next."""
     from workflows.init import found, text
 
@@ -123,7 +123,7 @@ def _print_result(path: Path, config: "CreatedConfig", step_image: "Image") -> N
     print_message(f"{path}: {names}. {_next_steps(path, config)}")
 
 
-def _next_steps(path: Path, config: "CreatedConfig") -> str:
+def _next_steps(path: Path, config: CreatedConfig) -> str:
     """Return the closing advice: the controller upgrades if any are needed, or else the commands that install."""
     if config.upgrade_steps:
         return f"Next, before you apply anything, {config.upgrade_steps}"
@@ -137,7 +137,7 @@ def _next_steps(path: Path, config: "CreatedConfig") -> str:
     return f"Next: {' && '.join(commands)}"
 
 
-def _choose_image(reference: str | None) -> "Image":
+def _choose_image(reference: str | None) -> Image:
     """Return the `--image` value, or this release's image, or prompt for one. Without a terminal, a placeholder."""
     from workflows.init import image
 
@@ -152,7 +152,7 @@ def _choose_image(reference: str | None) -> "Image":
     return image.parse_image_reference(reference)
 
 
-def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> "Cluster":
+def _cluster_from_flags(cluster: str | None, namespace: str, machines: str, provider: str | None) -> Cluster:
     """Return the config file's only cluster for an offline `init`. Raises CommandError for an invalid flag."""
     from guards.kube.capi.control_planes import registry
     from workflows.init.found import Cluster

@@ -152,7 +152,7 @@ def _detect_storage(management_client: Client, access: WorkloadAccess, cluster: 
     try:
         with WorkloadCluster(management_client, cluster.namespace, cluster.name).open_client(*access) as client:
             detected = detect(client)
-    except (KubeError, CommandError):
+    except KubeError, CommandError:
         return replace(cluster, notes=(*cluster.notes, _UNREACHABLE_NOTE))
     return replace(
         cluster, storage_entries=detected.proposed_entries, notes=(*cluster.notes, *detected.notes(held=True))

@@ -22,7 +22,7 @@ def note_hosts_without_bmc(client: ManagementCluster, machines: list[Object]) ->
 
     try:
         servers = client.list(client.discovered(SIDERO_GROUP, "Server"), "", "", _name_and_power)
-    except (Forbidden, NotServed):
+    except Forbidden, NotServed:
         return  # `host-power` still holds the first rollout
 
     unmanaged = [name for name, is_managed in servers if not is_managed and f"sidero://{name}" in provider_ids]

@@ -27,7 +27,7 @@ def list_deployments(client: Client) -> list[Object]:
     """Return all Deployments, or none if the user may not list them."""
     try:
         return client.list(DEPLOYMENT, ALL_NAMESPACES, "", dict)
-    except (Forbidden, NotServed):
+    except Forbidden, NotServed:
         return []
 
 
@@ -46,7 +46,7 @@ def _is_served(client: Client, kind: Kind, namespace: str) -> bool:
         client.get(kind, namespace, "capi-rollout")
     except NotServed:
         return False
-    except (NotFound, Forbidden):
+    except NotFound, Forbidden:
         pass
     return True
 
@@ -68,7 +68,7 @@ def is_crd_established(client: Client) -> bool:
         definition = client.get(CRD, ALL_NAMESPACES, crd.NAME)
         # kubectl relies on API discovery, which can lag behind the CRD.
         client.discovered(ROLLOUT_PERMIT.group, ROLLOUT_PERMIT.name)
-    except (NotFound, NotServed, Forbidden):
+    except NotFound, NotServed, Forbidden:
         return False
 
     for condition in get_list(definition, "status", "conditions"):

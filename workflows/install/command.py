@@ -132,7 +132,7 @@ def install(  # noqa: PLR0913 - a parameter is a flag
         print_message(f"  {number}. {step}")
 
 
-def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
+def _describe_unapplied(client: Client, plan: InstallPlan) -> str:
     """Return a sentence on what is gated after an `install` that has applied nothing."""
     from workflows.install.gates import find_gated_clusters
 
@@ -148,7 +148,7 @@ def _describe_unapplied(client: "Client", plan: "InstallPlan") -> str:
     return "The gate is installed already. Any change to the manifests takes effect once they are applied."
 
 
-def _next_steps(plan: "InstallPlan", path: Path) -> Iterator[str]:
+def _next_steps(plan: InstallPlan, path: Path) -> Iterator[str]:
     """Yield what the operator should do after `install`."""
     from workflows.init.pending import GUIDE
 
@@ -166,7 +166,7 @@ def _next_steps(plan: "InstallPlan", path: Path) -> Iterator[str]:
         yield f"Only then edit the pools of the pending rollout: {GUIDE}"
 
 
-def _run_doctor(client: "Client", plan: "InstallPlan") -> None:
+def _run_doctor(client: Client, plan: InstallPlan) -> None:
     """Run the checks of `doctor`, print those that need attention, and raise `CommandError` if any has failed."""
     from workflows.doctor.rows import Severity
     from workflows.doctor.table import checks_with_severity, format_summary, render_table

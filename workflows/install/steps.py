@@ -42,7 +42,7 @@ def confirm_and_run(steps: Sequence[InstallStep], notes: Iterable[Note], *, yes:
         print_message(f"[{number}/{len(steps)}] {step.title}")
         try:
             step.run()
-        except (CommandError, KubeError):
+        except CommandError, KubeError:
             print_message(f"Step {number} of {len(steps)} failed. Fix the cause below, and repeat the same command.")
             raise
 

@@ -1,7 +1,7 @@
 """The exported manifests as Hera objects."""
 
 import os
-from typing import TYPE_CHECKING, Literal, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Literal, cast, overload
 
 from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
 
@@ -16,7 +16,6 @@ from workflows.site import Site, SiteError
 from workflows.site.model import as_site
 from workflows.submission.workflow import build_run_manifest
 
-W = TypeVar("W", bound=Workflow)
 StepName = Literal["rollout", "preflight", "control-plane", "workers", "report"]
 
 if TYPE_CHECKING:
@@ -36,7 +35,7 @@ def hera_workflow_template(site: Site | str | os.PathLike[str]) -> WorkflowTempl
 @overload
 def step(
     workflow_template: WorkflowTemplate, name: Literal["preflight", "control-plane", "workers", "report"]
-) -> "_PodStep": ...
+) -> _PodStep: ...
 @overload
 def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template: ...
 def step(workflow_template: WorkflowTemplate, name: StepName | Unchecked) -> models.Template:
@@ -92,7 +91,7 @@ def hera_workflow(
     return _to_hera_object(Workflow, build_run_manifest(target))
 
 
-def _to_hera_object(hera_class: type[W], manifest: Manifest) -> W:
+def _to_hera_object[W: Workflow](hera_class: type[W], manifest: Manifest) -> W:
     """Return an ordinary Hera object that has the manifest's content and none of `global_config`'s defaults."""
     # Hera's classes fill unset fields from the user's `global_config`, which would change the manifest. The module
     # `isolated` has classes of the same names that do not. Parse with one of those, then switch to Hera's class.

@@ -8,16 +8,13 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection
 from functools import cache
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from guards.kube.access import ANY_LABELS, SECRET, WORKFLOW, Kind
 from guards.kube.api.objects import api_version, qualified_name
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX
-
-T = TypeVar("T")
-ClientT = TypeVar("ClientT", bound=ManagementCluster)
 
 MAX_SINGLE_GETS = 5
 """How many objects of a kind in one namespace are requested by name. Further ones are taken from one list."""
@@ -28,7 +25,7 @@ _Groups = dict[tuple[str, str | None], list[Object]]
 """Objects by namespace and cluster, so that no cluster searches those of the others. None without a cluster label."""
 
 
-def batching(client: ClientT, clusters: Collection[tuple[str, str]] = ()) -> ClientT:
+def batching[ClientT: ManagementCluster](client: ClientT, clusters: Collection[tuple[str, str]] = ()) -> ClientT:
     """Return a client that answers as `client` does, with fewer requests. It is not thread-safe.
 
     `clusters` holds the (namespace, name) pairs of the clusters that share lists.
@@ -92,7 +89,7 @@ class _BatchingClient:
         self._written.add(key)
         return self._client.update_status(kind, namespace, body, dry_run=dry_run)
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         """List objects, from a response that all clusters share if the selector allows that."""
         if namespace == _ALL_NAMESPACES:  # the same answer for every cluster
             return [read(manifest) for manifest in self._list_all_namespaces(kind, labels)]

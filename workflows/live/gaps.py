@@ -152,7 +152,7 @@ class GapReader:
         """Suppress the block's API errors, and record `source` as unreadable unless it simply does not exist."""
         try:
             yield
-        except (NotFound, NotServed):
+        except NotFound, NotServed:
             pass  # MachinePools are optional, and the probe reports a missing policy
         except KubeError:  # `brake` and `gate open` must work without this evidence
             self.unreadable_sources += (source,)

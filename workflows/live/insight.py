@@ -120,7 +120,7 @@ class Insight(BaseModel):
         runs = tuple(remedy.run for remedy in remedies if remedy.run)
         return {"commands": tuple(commands), "runs": runs, **fields, "remedies": remedies}
 
-    def without_run_commands(self) -> "Insight":
+    def without_run_commands(self) -> Insight:
         submits = {str(run) for run in self.runs}
         return self.model_copy(update={"commands": tuple(each for each in self.commands if each not in submits)})
 

@@ -16,7 +16,7 @@ RUN_ONLY_PARAMETERS = tuple(
 )
 
 
-def create_reader(client: "Client", target: "Target", name: str = "") -> "SituationReader":
+def create_reader(client: Client, target: Target, name: str = "") -> SituationReader:
     """Return a reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     # These imports are deferred, so that `--help` and the offline commands start quickly.
     from guards.kube.capi.observe import Observer

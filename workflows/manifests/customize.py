@@ -350,7 +350,7 @@ def _check_pod_spec_patch(text: str, where: str) -> Iterator[str]:
         main_containers = [
             container for container in patch.get("containers", []) if container.get("name") in ("main", None)
         ]
-    except (yaml.YAMLError, AttributeError, TypeError):
+    except yaml.YAMLError, AttributeError, TypeError:
         yield f"sets {where} to something that is no pod spec in YAML or JSON, so its effect is unknown"
         return
 

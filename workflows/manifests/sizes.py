@@ -2,11 +2,8 @@
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TypeVar
 
 from workflows.manifests.metadata import Manifest
-
-T = TypeVar("T")
 
 KIB = 1024
 MAX_OBJECT_BYTES = 250 * KIB
@@ -36,12 +33,12 @@ def json_size(value: object) -> int:
     return len(text) + 5 * escaped_count  # each becomes an escape of six characters
 
 
-def split_by_count(items: Sequence[T], max_count: int) -> list[Sequence[T]]:
+def split_by_count[T](items: Sequence[T], max_count: int) -> list[Sequence[T]]:
     """Split a list, in order, into parts of at most `max_count` items."""
     return [items[start : start + max_count] for start in range(0, len(items), max_count)]
 
 
-def split_by_size(items: Iterable[tuple[T, object]], max_bytes: int) -> list[list[T]]:
+def split_by_size[T](items: Iterable[tuple[T, object]], max_bytes: int) -> list[list[T]]:
     """Split the items, in order, into groups that each fit into one Kubernetes object of `max_bytes` bytes.
 
     Each item comes paired with the content that it adds to the object, which determines its size.
@@ -58,7 +55,7 @@ def split_by_size(items: Iterable[tuple[T, object]], max_bytes: int) -> list[lis
     return parts
 
 
-def assign_batch_names(name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
+def assign_batch_names[T](name: str, parts: Iterable[T]) -> Iterator[tuple[str, T]]:
     """Name the parts `name`, `name-2`, `name-3` and so on, so that the first keeps its name when the fleet grows."""
     for number, part in enumerate(parts, start=1):
         suffix = "" if number == 1 else f"-{number}"

@@ -7,7 +7,6 @@ rules of a run can be evaluated as if Cluster API had already seen the new specs
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from guards.core.model import ClusterFacts, MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
@@ -21,8 +20,6 @@ from workflows.gitops.range_analysis import (
 )
 from workflows.live.gate import exempt_deployment_names
 from workflows.plan.preview import RunPreview
-
-T = TypeVar("T")
 
 _NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
@@ -127,7 +124,7 @@ def _unevaluated_changes(analysis: RangeAnalysis, snapshot: Snapshot) -> Iterato
             yield str(change.pool)
 
 
-def select_for_cluster(by_cluster: Mapping[ClusterKey, Sequence[T]], cluster: ClusterFacts) -> Iterator[T]:
+def select_for_cluster[T](by_cluster: Mapping[ClusterKey, Sequence[T]], cluster: ClusterFacts) -> Iterator[T]:
     """Yield the items that `by_cluster` lists for this Cluster.
 
     Each key identifies a Cluster by name and namespace. An empty name or namespace matches any.

@@ -113,7 +113,7 @@ def _needs_git_error(flag: str, example: str) -> CommandError:
     return CommandError(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
 
 
-def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "RangeAnalysis":
+def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> RangeAnalysis:
     """Analyze the git range in the current folder, and turn each failure into an error with the next command."""
     from guards.kube.errors import Malformed
     from guards.shared.yaml_reading import YamlLimitExceeded
@@ -135,9 +135,7 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> "
         raise CommandError(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
 
 
-def _preview_cluster(
-    which: ClusterOptions, analysis: "RangeAnalysis | None"
-) -> "tuple[RunPreview, tuple[Insight, ...]]":
+def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> tuple[RunPreview, tuple[Insight, ...]]:
     """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
     from guards.kube.lease.lock import UnreadableLease
     from workflows.plan.ahead import preview_run, read_certificate_expiry
@@ -174,7 +172,7 @@ def _preview_cluster(
         return preview, (*check_notices, *drain_notices, *in_place_notices, *hook_and_storage_notices)
 
 
-def _print_plan(document: "Plan | Commits", output: PlanFormat, *, files: bool) -> None:
+def _print_plan(document: Plan | Commits, output: PlanFormat, *, files: bool) -> None:
     from workflows.plan.markdown import render_markdown
     from workflows.plan.screen import format_replacement_order, render_plan
     from workflows.status.show import show_lines

@@ -38,13 +38,13 @@ class RunPreview:
     """The preconditions that did not pass for the commits' next machines, given the machines that run now."""
     other_cluster_pool_names: tuple[str, ...] = ()  # the pools of other Clusters that the commits change too
     credential_expires_at: datetime | None = None  # of the caller's client certificate
-    pool_reductions: "tuple[PoolReduction, ...]" = ()  # in the live cluster, or by the commits
-    pool_growths: "tuple[PoolGrowth, ...]" = ()  # by the commits
+    pool_reductions: tuple[PoolReduction, ...] = ()  # in the live cluster, or by the commits
+    pool_growths: tuple[PoolGrowth, ...] = ()  # by the commits
     requested_exempt: tuple[str, ...] = ()  # the pools that the local config file exempts
     unevaluated_changes: tuple[str, ...] = ()
     """Objects or changes that may replace this Cluster's machines but could not be evaluated."""
     run_timeout: timedelta = _DEFAULT_DEADLINE
-    exempt_pool_changes: "tuple[PoolChange, ...]" = ()
+    exempt_pool_changes: tuple[PoolChange, ...] = ()
     """The commits' changes to exempt MachineDeployments, which the snapshot of the live cluster leaves out."""
     breaks_gate: bool = False  # whether the commits leave the gate with a fault
     replaces_control_plane: bool = False  # whether the commits replace or update control-plane machines

@@ -134,7 +134,7 @@ class Blueprint(ConfigSection):
     windows: str | None = None
     """The maintenance windows of a gated run, in the format of the run parameter `windows`. Not simulated."""
 
-    def with_run_parameters(self, values: Mapping[str, str]) -> "Blueprint":
+    def with_run_parameters(self, values: Mapping[str, str]) -> Blueprint:
         """Return a copy to which these run parameters, such as `enforce` or `exempt`, are applied."""
         # A key is `control-plane` or `workers/NAME`.
         exempt_keys = values.get("exempt", "").split(",")
@@ -156,7 +156,7 @@ class Blueprint(ConfigSection):
         blueprint = self.model_copy(update=update)
         return blueprint._with_gate(values) if enforce else blueprint
 
-    def _with_gate(self, values: Mapping[str, str]) -> "Blueprint":
+    def _with_gate(self, values: Mapping[str, str]) -> Blueprint:
         """Return a copy with the parameters that only a gated run has, and with the workers in rollout order."""
         ordered_names = values.get("workerOrder", "").split(",")
         order = [unique_pool_name(name, self.control_plane) for name in ordered_names]

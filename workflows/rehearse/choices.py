@@ -49,7 +49,7 @@ def print_scenarios(output: OutputFormat) -> None:
     print_output([choice._asdict() for choice in choices], output, table=table, name=names)
 
 
-def _to_choice(example: "Scenario | Fault", summary: str) -> _Choice:
+def _to_choice(example: Scenario | Fault, summary: str) -> _Choice:
     """Describe the scenario or fault as it runs without flags."""
     if example.needs_watch_mode:
         return _Choice(example.name, f"{summary} (enforce: false)", int(example.expected_exit_code))

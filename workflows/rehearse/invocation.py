@@ -22,7 +22,7 @@ class Invocation:
         """Return the whole command line, which leaves out the default seed."""
         return f"{program.invoked_name()} rehearse {self}" + (f" --seed {seed}" if seed else "")
 
-    def with_gate(self) -> "Invocation":
+    def with_gate(self) -> Invocation:
         return replace(self, parameter_overrides={**self.parameter_overrides, "enforce": "true"})
 
 

@@ -25,7 +25,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import count
-from typing import TypeVar, cast
+from typing import cast
 
 from guards.kube.access import Kind
 from guards.kube.errors import NotFound
@@ -52,8 +52,7 @@ from guards.simulator.stored import StoredObject
 from guards.subcommand_parameters import RoundParameters
 from workflows.rehearse.pods import OutputJournal
 
-T = TypeVar("T")
-Process = Generator[float, None, T]
+type Process[T] = Generator[float, None, T]
 """A simulated process: a generator that yields the number of seconds to sleep."""
 
 # How long the rounds, and one of their pods, may go on after the supervising step has ended. Any longer is a bug.

@@ -40,7 +40,7 @@ _BLANK_LINE = ("", _NO_STYLE)
 
 
 def print_rehearsal(
-    rehearsal: Rehearsal, output: str = "table", console: "Console | None" = None, *, log: bool = False
+    rehearsal: Rehearsal, output: str = "table", console: Console | None = None, *, log: bool = False
 ) -> None:
     """Print the rehearsal. With `log`, print every log line instead of one row per machine."""
     if output not in _OUTPUT_FORMATS:
@@ -93,7 +93,7 @@ def _format_footer(rehearsal: Rehearsal) -> str:
     )
 
 
-def _print_log(rehearsal: Rehearsal, console: "Console | None") -> None:
+def _print_log(rehearsal: Rehearsal, console: Console | None) -> None:
     """Print every log line, in colour on a terminal and as plain text elsewhere."""
     from rich.console import Console
     from rich.text import Text
@@ -136,7 +136,7 @@ class SummaryRow(NamedTuple):
 _HEADINGS = SummaryRow(" ", "MACHINE", "REPLACED BY", "DOWN AT", "READY AT", "DOWN FOR", style="bold")
 
 
-def _print_table(rehearsal: Rehearsal, console: "Console | None") -> None:
+def _print_table(rehearsal: Rehearsal, console: Console | None) -> None:
     """Animate the table on a real terminal, and print plain text otherwise, even if FORCE_COLOR is set."""
     file = console.file if console else sys.stdout  # None if it is closed
     if file and file.isatty():
@@ -159,7 +159,7 @@ def render_summary(rehearsal: Rehearsal) -> str:
     return "".join(f"{line}\n" for line, _ in lines)
 
 
-def animate_summary(rehearsal: Rehearsal, console: "Console", longest: float = _MAX_ANIMATION_SECONDS) -> None:
+def animate_summary(rehearsal: Rehearsal, console: Console, longest: float = _MAX_ANIMATION_SECONDS) -> None:
     """Animate the table on a terminal for at most `longest` seconds, then print the run's result."""
     # Imported here because plain-text output does not need rich.
     from rich.live import Live

@@ -297,7 +297,7 @@ def _read_applied_parameters(cluster: ManagementCluster, namespace: str, target:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         read_config_map = config_map_reader(cluster, namespace)
         values = read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map)
-    except (Forbidden, NotFound, NotServed):
+    except Forbidden, NotFound, NotServed:
         return None
     # Where the template leaves the deadline to Argo, the simulated steps apply it.
     deadline = read_active_deadline(template)

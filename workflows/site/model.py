@@ -95,7 +95,7 @@ class Site(SiteKeys):
     _as_loaded: _LoadedValues = PrivateAttr(default_factory=_LoadedValues)
 
     @model_validator(mode="after")
-    def _check_consistency(self) -> "Site":
+    def _check_consistency(self) -> Site:
         if not self.clusters:
             raise ValueError("clusters: empty, expected at least one")
         require_unique("clusters", [f"{cluster.namespace}/{cluster.name}" for cluster in self.clusters])
@@ -109,19 +109,19 @@ class Site(SiteKeys):
         return self
 
     @model_validator(mode="after")
-    def _require_backstop_for_ping(self) -> "Site":
+    def _require_backstop_for_ping(self) -> Site:
         if self.backstop_ping and not self.backstop_mode:
             raise ValueError("backstopPing: backstop is false, so nothing would ping; set backstop, or remove this key")
         return self
 
     @model_validator(mode="after")
-    def _check_providers(self) -> "Site":
+    def _check_providers(self) -> Site:
         validate_provider_keys(self)
         require_supported_image_factory(self)
         return self
 
     @classmethod
-    def load(cls, path: str | os.PathLike[str]) -> "Site":
+    def load(cls, path: str | os.PathLike[str]) -> Site:
         """Read and validate a config file, usually `rollout.yaml`.
 
         Raises:
@@ -138,7 +138,7 @@ class Site(SiteKeys):
         after_rollout: Sequence[Hook | Callable[..., object] | HeraTemplate] = (),
         cluster: str | None = None,
         pool: str | None = None,
-    ) -> "Site":
+    ) -> Site:
         """Return a copy of the config with hooks added.
 
         Pass the copy to `export`, `hera_workflow_template` or `workflow_template`. Each hook is a `Hook`, a `@script`
@@ -217,7 +217,7 @@ class Site(SiteKeys):
     def hook_files(self) -> HookFiles:
         return self._hook_files
 
-    def without_imports(self) -> "Site":
+    def without_imports(self) -> Site:
         """Return a copy of this config that does not import the code of `python` hooks or of `customize`.
 
         A WorkflowTemplate built from the copy has placeholders for those hooks. It is only for comparison, so it is

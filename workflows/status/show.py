@@ -94,18 +94,18 @@ def _is_workflow_deleted(reader: SituationReader) -> bool:
     return False
 
 
-def print_status(status: Status, console: "Console", *, wide: bool = False) -> None:
+def print_status(status: Status, console: Console, *, wide: bool = False) -> None:
     show_lines(partial(render_status, status, wide=wide), console)
 
 
-def show_lines(render: Callable[[int], Iterable[StyledLine]], console: "Console") -> None:
+def show_lines(render: Callable[[int], Iterable[StyledLine]], console: Console) -> None:
     """Print the styled lines that `render` returns for the console's width."""
     lines = render(_output_width(console))
     console.print(_rich_text(lines), soft_wrap=True)
 
 
 @contextmanager
-def status_display(console: "Console", *, wide: bool = False) -> Iterator[Callable[[Status], None]]:
+def status_display(console: Console, *, wide: bool = False) -> Iterator[Callable[[Status], None]]:
     """Yield a function that shows each new status: redrawn on a terminal, otherwise as a log.
 
     The log has the machines and the waits that last, or with `wide` every change.
@@ -121,12 +121,12 @@ def status_display(console: "Console", *, wide: bool = False) -> Iterator[Callab
         yield partial(_print_progress, console, ProgressLog())
 
 
-def make_json_printer(console: "Console") -> Callable[[Status], None]:
+def make_json_printer(console: Console) -> Callable[[Status], None]:
     """Return a function that prints the status as one line of JSON, the first time and after each change."""
     return _ChangePrinter(console).print_json
 
 
-def _redraw(console: "Console", live: "Live", wide: bool, status: Status) -> None:
+def _redraw(console: Console, live: Live, wide: bool, status: Status) -> None:
     width = _output_width(console)
     lines = []
     for line, style in render_status(_adapt_for_watch(status), width, wide=wide):
@@ -136,7 +136,7 @@ def _redraw(console: "Console", live: "Live", wide: bool, status: Status) -> Non
     live.update(_rich_text(lines), refresh=True)
 
 
-def _print_progress(console: "Console", log: ProgressLog, status: Status) -> None:
+def _print_progress(console: Console, log: ProgressLog, status: Status) -> None:
     status = _adapt_for_watch(status)
     for entry in log.new_entries(status):
         lines = [_with_timestamp(status, entry.text)]
@@ -148,7 +148,7 @@ def _print_progress(console: "Console", log: ProgressLog, status: Status) -> Non
 class _ChangePrinter:
     """Prints the first status, and each one that differs from the one before."""
 
-    def __init__(self, console: "Console") -> None:
+    def __init__(self, console: Console) -> None:
         self._console = console
         self._previous: Status | None = None
 
@@ -179,16 +179,16 @@ def _with_timestamp(status: Status, line: str) -> str:
     return f"{status.looked_at:%H:%M:%S} {with_invoked_name(line)}"
 
 
-def _can_redraw(console: "Console") -> bool:
+def _can_redraw(console: Console) -> bool:
     """Return whether the output is a real terminal that supports redrawing. FORCE_COLOR does not affect this."""
     return console.file.isatty() and not console.is_dumb_terminal
 
 
-def _output_width(console: "Console") -> int:
+def _output_width(console: Console) -> int:
     return console.width if _can_redraw(console) else _PIPE_WIDTH_COLUMNS
 
 
-def _rich_text(lines: Iterable[StyledLine]) -> "Text":
+def _rich_text(lines: Iterable[StyledLine]) -> Text:
     from rich.text import Text
 
     texts = [Text(with_invoked_name(line), style) for line, style in lines]

@@ -22,13 +22,13 @@ _NO_ACTIVE_RUN_MESSAGE = "no run is active; waiting for the next one. For the la
 
 
 def watch_run(  # noqa: PLR0913 - the options of two commands
-    client: "LogSource",
-    reader: "SituationReader",
-    console: "Console",
+    client: LogSource,
+    reader: SituationReader,
+    console: Console,
     timeout: timedelta | None = None,
-    on_poll: "Callable[[Situation], None] | None" = None,
+    on_poll: Callable[[Situation], None] | None = None,
     form: StreamFormat = StreamFormat.TABLE,
-) -> "tuple[Result, list[str]]":
+) -> tuple[Result, list[str]]:
     """Print the rollout's progress until the run has ended.
 
     Return the run's result, and the lines that describe its failure. There are none if the run has not failed.
@@ -39,7 +39,7 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 
     last_situation: Situation | None = None
 
-    def after_poll(situation: "Situation") -> None:
+    def after_poll(situation: Situation) -> None:
         nonlocal last_situation
         last_situation = situation
         if on_poll:
@@ -61,7 +61,7 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
     return result, _failure_lines(client, result, last_situation)
 
 
-def _failure_lines(client: "LogSource", result: "Result", situation: "Situation") -> list[str]:
+def _failure_lines(client: LogSource, result: Result, situation: Situation) -> list[str]:
     """Return the summary of a run that was stopped or has failed, and no lines for any other result."""
     from guards.core.undone import with_unfinished_steps
     from workflows.live.hook_log import read_hook_log

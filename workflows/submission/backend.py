@@ -32,8 +32,8 @@ class ArgoBackend(WorkflowSource, WaitClock, Protocol):
 
 
 def select_argo_server(
-    kubeconfig: str | None, context: str | None, service: "WorkflowsService | None" = None
-) -> "ArgoServer | None":
+    kubeconfig: str | None, context: str | None, service: WorkflowsService | None = None
+) -> ArgoServer | None:
     """Return the Argo Server to use, or None to use the Kubernetes API.
 
     Passing a kubeconfig, a context or a service overrides the environment variable ARGO_SERVER.

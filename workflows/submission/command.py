@@ -62,9 +62,9 @@ class _Submission:
     """A run's Workflow, and the open connection over which to follow it."""
 
     target: Target
-    workflow: "Object"
-    backend: "ArgoBackend | None" = None  # None for a client dry run
-    progress_client: "Client | None" = None  # with which `--watch` reads the rollout's progress
+    workflow: Object
+    backend: ArgoBackend | None = None  # None for a client dry run
+    progress_client: Client | None = None  # with which `--watch` reads the rollout's progress
 
     def wait(self, max_wait: timedelta | None) -> tuple[Result, list[str]]:
         """Wait for the run. Return its result and, with `--watch`, any lines that describe a failure."""
@@ -176,7 +176,7 @@ def _submit(
 
     print_warnings(target.flag_warnings)
 
-    def build_body(target: Target) -> "Object":
+    def build_body(target: Target) -> Object:
         body = runs.build_submission(target)
         if sequence_started_at:
             body["metadata"]["annotations"][SEQUENCE_STARTED_AT] = sequence_started_at
@@ -248,7 +248,7 @@ def _replace(
             exit_with_run_result(result, failure_lines)
 
 
-def _create_workflow(backend: "ArgoBackend", target: Target, body: "Object", dry_run: DryRun) -> "Object":
+def _create_workflow(backend: ArgoBackend, target: Target, body: Object, dry_run: DryRun) -> Object:
     """Create the run's Workflow and return it. Tell the user if it queues behind a run that awaits approval."""
     from workflows.submission import workflow as runs
 
@@ -298,13 +298,13 @@ def _dry_run_all(options: ClusterOptions, output: OutputFormat, dry_run: DryRun)
     print_output({"apiVersion": "v1", "kind": "List", "items": workflows}, output, table=table, name=names)
 
 
-def _kubectl_name(workflow: "Object") -> str:
+def _kubectl_name(workflow: Object) -> str:
     metadata = workflow["metadata"]
     name = metadata.get("name") or metadata["generateName"]  # a client dry run has no name
     return f"workflow.argoproj.io/{name}"
 
 
-def _creation_message(workflow: "Object", dry_run: DryRun) -> str:
+def _creation_message(workflow: Object, dry_run: DryRun) -> str:
     message = f"{_kubectl_name(workflow)} created"
     if dry_run is not DryRun.NONE:
         message += f" ({dry_run} dry run)"

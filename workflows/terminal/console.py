@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from enum import StrEnum
-from typing import TYPE_CHECKING, Annotated, Any, ParamSpec
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -22,8 +22,6 @@ if TYPE_CHECKING:
     from rich.console import Console
 
     from guards.core.verdict import Result
-
-P = ParamSpec("P")
 
 
 _MAX_LINE_CHARS = 8_192  # of a line on stderr; equals the byte limit of a run's summary
@@ -99,7 +97,7 @@ def _exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] 
     raise typer.Exit(code)
 
 
-def exit_with_run_result(result: "Result", lines: Sequence[str]) -> None:
+def exit_with_run_result(result: Result, lines: Sequence[str]) -> None:
     """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
     if not lines:
         _exit_with_status(result.exit, result.sentence, result.commands)
@@ -114,7 +112,7 @@ def colour_lines(lines: Iterable[tuple[str, str]]) -> str:
     return "\n".join(typer.style(text, fg=colour or None) for text, colour in lines)
 
 
-def create_console(*, stderr: bool = False) -> "Console":
+def create_console(*, stderr: bool = False) -> Console:
     from rich.console import Console
 
     return Console(stderr=stderr, highlight=False)
@@ -130,7 +128,7 @@ def detach_on_interrupt() -> Iterator[None]:
         raise typer.Exit(Exit.CTRL_C) from None
 
 
-def handle_command_errors(command: Callable[P, None]) -> Callable[P, None]:
+def handle_command_errors[**P](command: Callable[P, None]) -> Callable[P, None]:
     """Decorate a command to print an expected error as one line and exit with its code.
 
     A traceback appears only for a bug, or with --debug.

@@ -113,7 +113,7 @@ class ClusterOptions:
             targets.append(build_target(site, self.namespace, selection | self.arguments))
         return targets
 
-    def connect(self) -> "AbstractContextManager[Client]":
+    def connect(self) -> AbstractContextManager[Client]:
         return connect_management_cluster(self.kubeconfig, self.context)
 
 
@@ -221,7 +221,7 @@ def load_target(site_file: Path | None, namespace: str | None, arguments: dict[s
     return build_target(site, namespace, arguments)
 
 
-def load_site(path: Path, *, for_export: bool = False) -> "Site":
+def load_site(path: Path, *, for_export: bool = False) -> Site:
     """Load the config file, or raise `CommandError`. `for_export` also rejects a check that can never pass."""
     from workflows.site import SiteError, load
 
@@ -239,7 +239,7 @@ def load_site(path: Path, *, for_export: bool = False) -> "Site":
         raise CommandError(Exit.USAGE, str(error)) from error
 
 
-def _load_optional_site(path: Path | None) -> "Site | None":
+def _load_optional_site(path: Path | None) -> Site | None:
     """Load the config file. Return None if no path was given and the default file does not exist."""
     if path is not None:
         return load_site(path)
@@ -249,7 +249,7 @@ def _load_optional_site(path: Path | None) -> "Site | None":
 
 
 @contextmanager
-def connect_management_cluster(kubeconfig: str | None, context: str | None, offline: str = "") -> "Iterator[Client]":
+def connect_management_cluster(kubeconfig: str | None, context: str | None, offline: str = "") -> Iterator[Client]:
     """Yield a client for the management cluster. Print its context and server before the first request.
 
     `offline` is a command to suggest if there is no usable kubeconfig.

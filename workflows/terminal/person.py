@@ -9,6 +9,6 @@ def whoami() -> str:
     """Return the current user as `user@host`."""
     try:
         user = getpass.getuser()
-    except (ImportError, KeyError, OSError):  # in a container a user may have no name
+    except ImportError, KeyError, OSError:  # in a container a user may have no name
         user = str(os.getuid()) if hasattr(os, "getuid") else "unknown"
     return f"{user}@{platform.node()}"

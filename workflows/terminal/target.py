@@ -51,7 +51,7 @@ _CLI_HINTS = ErrorHints()
 
 
 def build_target(
-    site: "Site | None", namespace: str | None, arguments: dict[str, str], hints: ErrorHints = _CLI_HINTS
+    site: Site | None, namespace: str | None, arguments: dict[str, str], hints: ErrorHints = _CLI_HINTS
 ) -> Target:
     """Return the cluster and run parameters that a command acts on. Raise `CommandError` if a value is invalid.
 
@@ -137,7 +137,7 @@ def _rename_control_plane(arguments: dict[str, str], name: str) -> dict[str, str
     return arguments | {"pools": ",".join(Scope.CONTROL_PLANE if each == name else each for each in names)}
 
 
-def _find_control_plane_name(site: "Site | None", arguments: Mapping[str, str]) -> str:
+def _find_control_plane_name(site: Site | None, arguments: Mapping[str, str]) -> str:
     """Return the name that the config file gives the cluster's control plane and no other pool, or ""."""
     for cluster in site.clusters if site else ():
         is_target = (cluster.namespace, cluster.name) == (arguments["clusterNamespace"], arguments["clusterName"])
@@ -147,14 +147,14 @@ def _find_control_plane_name(site: "Site | None", arguments: Mapping[str, str]) 
     return ""
 
 
-def _unlisted_cluster_warning(site: "Site | None", name: str) -> str:
+def _unlisted_cluster_warning(site: Site | None, name: str) -> str:
     if site is None or _find_cluster_namespaces(site, name):
         return ""
     names = [cluster.name for cluster in site.clusters]
     return f"{name} is not in the config file{did_you_mean(name, names)}"
 
 
-def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], hints: ErrorHints) -> dict[str, str]:
+def _complete_cluster_arguments(site: Site | None, arguments: dict[str, str], hints: ErrorHints) -> dict[str, str]:
     """Add the cluster's name and namespace where they are missing. Raise `CommandError` if several would fit."""
     name = arguments.get("clusterName", "")
     if not name and site and site.clusters:
@@ -171,7 +171,7 @@ def _complete_cluster_arguments(site: "Site | None", arguments: dict[str, str], 
     return {"clusterName": name, "clusterNamespace": namespaces[0]} | arguments
 
 
-def _find_cluster_namespaces(site: "Site | None", name: str) -> list[str]:
+def _find_cluster_namespaces(site: Site | None, name: str) -> list[str]:
     if site is None:
         return []
     return [cluster.namespace for cluster in site.clusters if cluster.name == name]

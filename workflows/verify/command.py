@@ -101,7 +101,7 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
 
 
 def _print_and_exit(
-    report: "VerifyReport", output: ReportFormat, folder: str, options: "VerifyOptions", *, is_since_given: bool
+    report: VerifyReport, output: ReportFormat, folder: str, options: VerifyOptions, *, is_since_given: bool
 ) -> None:
     """Print the `verify` report and set the exit code.
 
@@ -137,7 +137,7 @@ def _print_and_exit(
         )
 
 
-def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyOptions") -> None:
+def _require_files(report: VerifyReport, quoted_folder: str, options: VerifyOptions) -> None:
     """Fail if no file was verified, because a report without findings would read as a pass."""
     from guards.core.wording.phrases import join_truncated
     from workflows.gitops.verification import SETTINGS_FILE
@@ -165,7 +165,7 @@ def _require_files(report: "VerifyReport", quoted_folder: str, options: "VerifyO
         print_message(message)
 
 
-def _comparison_notes(report: "VerifyReport", *, is_since_given: bool) -> list[str]:
+def _comparison_notes(report: VerifyReport, *, is_since_given: bool) -> list[str]:
     """Return why no change was verified, or else the commit that was chosen for the comparison."""
     base = report.base_revision
     hint = "" if is_since_given else "; --since names another commit"

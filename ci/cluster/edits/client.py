@@ -58,7 +58,7 @@ def request(method: str, path: str, body: Any = None, form: str = "application/j
         try:
             _local.connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": form})
             found: Object = json.loads((answer := _local.connection.getresponse()).read())
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             _local.connection.close()
             continue
         if answer.status < 300:

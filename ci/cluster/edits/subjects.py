@@ -4,15 +4,12 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from time import monotonic
-from typing import TypeVar
 
 from ci.cluster.edits import client
 from ci.cluster.edits.client import Object, Rejected
 from ci.cluster.edits.generate import Edit
 from ci.cluster.processes import pause
 from ci.cluster.settings import ClusterError
-
-T = TypeVar("T")
 
 NONE, ALL, REJECTED = "none", "all", "rejected"
 STUCK = "stuck"
@@ -77,7 +74,7 @@ class Subject:
     def clean_up(self) -> None:
         """Remove what the controller made for an edit."""
 
-    def until(self, find: Callable[[], T | None]) -> T | None:
+    def until[T](self, find: Callable[[], T | None]) -> T | None:
         deadline = monotonic() + PATIENCE
         while monotonic() < deadline:
             pause(0.4)

@@ -7,7 +7,7 @@ needs, and no error quotes a response. The names of objects are the only text th
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from pydantic import AliasPath, BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 
@@ -16,7 +16,6 @@ from guards.kube.api.exchange import ResponseTooLarge
 from guards.kube.errors import Forbidden, KubeError, Malformed, Unreachable
 from guards.shared.check_specs import LINSTOR_SERVICE
 
-T = TypeVar("T")
 Name = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,254}$")]
 """The name of an object. It is safe in a message and in a shell command."""
 EVACUATION_ACTION = "linstor.csi.linbit.com/evacuation-action"
@@ -152,7 +151,7 @@ def read_listing(client: Client, namespace: str) -> Listing:
     )
 
 
-def fetch_json(client: Client, namespace: str, path: str, schema: TypeAdapter[T]) -> T:
+def fetch_json[T](client: Client, namespace: str, path: str, schema: TypeAdapter[T]) -> T:
     """Return the parsed response to a GET of `/v1/PATH`. Raises KubeError."""
     path = f"/v1/{path}"
     try:

@@ -75,7 +75,7 @@ def read_listing(client: Client, namespace: str, class_names: Mapping[str, str])
             group_by_definition=group_by_resource,
             controller_properties=controller_properties,
         )
-    except (KeyError, ValueError):  # the error would quote the response
+    except KeyError, ValueError:  # the error would quote the response
         request = controller.describe_request(namespace, _METRICS_PATH)
         raise Malformed(request, "the response does not match LINSTOR's metrics") from None
 

@@ -78,7 +78,7 @@ class Replica:
     standalone_peer_names: frozenset[str]  # those that it no longer tries to reach, as after a split brain
     created_at: datetime | None
 
-    def is_connected_to(self, other: "Replica") -> bool:
+    def is_connected_to(self, other: Replica) -> bool:
         """Return whether both ends report the connection. A node that is offline reports nothing."""
         if other.node.name not in self.connected_peer_names:
             return False

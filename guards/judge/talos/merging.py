@@ -21,7 +21,6 @@ Source: configpatcher and merge in talos/pkg/machinery/config.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import TypeVar
 
 from guards.shared.located import YamlNode
 
@@ -29,7 +28,6 @@ Documents = Mapping[tuple[str, str], YamlNode]  # by kind and name
 MAIN_DOCUMENT = "", ""  # the key of the main document, which has neither
 UNNAMED = ""  # the name of a document that has only a kind, such as the HostnameConfig
 
-_Key = TypeVar("_Key")
 
 _SECTION_DEPTH = 2  # the keys in the path of a section, such as `/machine/install`
 _KEYS_READ_BY_RULES = ("image", "registries", "files")
@@ -103,7 +101,7 @@ def _is_deletion(node: YamlNode) -> bool:
     return node.text("$patch") == "delete"
 
 
-def _set_or_delete(entries: dict[_Key, YamlNode], key: _Key, value: YamlNode | None) -> None:
+def _set_or_delete[Key](entries: dict[Key, YamlNode], key: Key, value: YamlNode | None) -> None:
     if value is None:
         entries.pop(key, None)
     else:

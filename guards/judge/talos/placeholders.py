@@ -126,7 +126,7 @@ def blank_placeholders(text: str, placeholder: re.Pattern[str]) -> str:
         if not known_documents:
             return NO_OP_PATCH
         return str(yaml.serialize_all(known_documents))
-    except (yaml.YAMLError, RecursionError):  # a placeholder may stand for several lines
+    except yaml.YAMLError, RecursionError:  # a placeholder may stand for several lines
         return NO_OP_PATCH
 
 

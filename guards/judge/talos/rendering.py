@@ -91,10 +91,10 @@ class RenderedConfig:
                 return None if _contains(step.before, node) else step.patch
         return None
 
-    def before_patch(self, index: int) -> "RenderedConfig":
+    def before_patch(self, index: int) -> RenderedConfig:
         return replace(self, documents=self.patch_steps[index].before, patch_steps=self.patch_steps[:index])
 
-    def with_patches(self, patches: Iterator[Patch]) -> "RenderedConfig":
+    def with_patches(self, patches: Iterator[Patch]) -> RenderedConfig:
         """Return this rendering after further patches. A patch that cannot be applied makes the result inexact."""
         steps = list(self.patch_steps)
         documents = self.documents
@@ -107,7 +107,7 @@ class RenderedConfig:
             try:
                 for document in patch.documents:
                     documents = apply_talos_patch(documents, document)
-            except (UnpredictablePatch, RecursionError):
+            except UnpredictablePatch, RecursionError:
                 is_exact = False
             steps.append(PatchStep(patch, before, documents))
         return replace(self, documents=documents, patch_steps=tuple(steps), is_exact=is_exact)

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from itertools import count
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from guards.kube.api import answers
 from guards.kube.api.clock import ServerClock, parse_http_date
@@ -24,7 +24,6 @@ from guards.kube.ports import Object
 if TYPE_CHECKING:
     from guards.kube.api.transport import Transport
 
-T = TypeVar("T")
 Body = Object | list[Object]
 """The body of a write. In a PATCH, a mapping is a merge patch and a list is a JSON patch."""
 
@@ -108,7 +107,9 @@ class RequestSender:
             else:
                 return answers.require_success(response, action)
 
-    def write(self, method: str, path: str, body: Body, action: str, parse_response: Callable[[Response, str], T]) -> T:
+    def write[T](
+        self, method: str, path: str, body: Body, action: str, parse_response: Callable[[Response, str], T]
+    ) -> T:
         """Send a write request exactly once, without retries.
 
         The function `parse_response` turns a 2xx response into the return value. It raises Unreachable if the
@@ -205,7 +206,7 @@ class RequestSender:
         self._record_retry_after(response)
         return _redact_credential(response, headers)
 
-    def _transport(self) -> "Transport":
+    def _transport(self) -> Transport:
         """Return this thread's connection. Replace it if the endpoint was reloaded: its certificates may differ."""
         from guards.kube.api.transport import Transport  # it loads urllib3, which a simulation never needs
 

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TypeVar
 from urllib.parse import urlencode
 
 from guards.kube.access import ANY_LABELS, ROLLOUT_PERMIT, Kind
@@ -27,8 +26,6 @@ from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READ_RATE, WATCH_RATE, RateLimiter
 from guards.shared.values import Boot
-
-T = TypeVar("T")
 
 _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
@@ -121,13 +118,13 @@ class Client:
         self.read_limiter.record_request()
         return self._at_the_served_version(kind, lambda version: self._reader.get(kind, version, namespace, name))
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         self.read_limiter.record_request()
         return self._at_the_served_version(
             kind, lambda version: self._reader.list(kind, version, namespace, labels, read)
         )
 
-    def _at_the_served_version(self, kind: Kind, request: Callable[[str], T]) -> T:
+    def _at_the_served_version[T](self, kind: Kind, request: Callable[[str], T]) -> T:
         """Call `request` with the API version at which the server serves this kind, and return its result."""
         version = self.served_version(kind)
         try:

@@ -93,6 +93,6 @@ def parse_http_date(text: str | None) -> datetime | None:
         if date.tzinfo is None:
             return None
         date = date.astimezone(UTC)
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return None
     return date if date.year in _PLAUSIBLE_YEARS else None

@@ -48,7 +48,7 @@ class _ContextLoader:
             merged_config = untyped_module.KubeConfigMerger(path_list).config
             self._loader = untyped_module.KubeConfigLoader(merged_config, context, config_base_path=None)
 
-    def authenticate(self) -> "Configuration":
+    def authenticate(self) -> Configuration:
         """Return a configuration with fresh credentials."""
         fresh = self._configuration_class()
         fresh.proxy = None  # the official client ignores NO_PROXY here; see `proxies.select_proxy`
@@ -56,7 +56,7 @@ class _ContextLoader:
             self._loader.load_and_set(fresh)
         return fresh
 
-    def renew_token(self, configuration: "Configuration") -> None:
+    def renew_token(self, configuration: Configuration) -> None:
         """Renew the token if it is about to expire.
 
         The official client's own hook would run the credential plugin for every request in a token's last five minutes.
@@ -70,7 +70,7 @@ class _ContextLoader:
                 configuration.api_key = self.authenticate().api_key
 
 
-def _endpoint(configuration: "Configuration", context_label: str) -> Endpoint:
+def _endpoint(configuration: Configuration, context_label: str) -> Endpoint:
     """Convert the official client's configuration. `context_label` names the context in error messages."""
 
     def get_auth_header() -> str | None:
@@ -118,7 +118,7 @@ class _LoggedErrors(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         self.messages.append(record.getMessage())
 
-    def __enter__(self) -> "_LoggedErrors":
+    def __enter__(self) -> _LoggedErrors:
         logging.getLogger().addHandler(self)
         return self
 

@@ -7,7 +7,7 @@ to detect stale responses.
 
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Generic, NoReturn, TypeVar
+from typing import NoReturn
 from urllib.parse import urlencode
 
 from guards.kube.access import Kind
@@ -20,8 +20,6 @@ from guards.kube.api.objects import api_path, api_version, collection_key, objec
 from guards.kube.api.resource_versions import VersionTracker
 from guards.kube.errors import NotServed, Unreachable
 from guards.kube.ports import Object
-
-T = TypeVar("T")
 
 MAX_PAGES = 400  # then a list fails, so that a server which keeps sending continue tokens cannot hang a run
 MAX_LIST_ATTEMPTS = 3  # how often a list is started if its continue token keeps expiring
@@ -53,7 +51,7 @@ class ObjectReader:
         record_version(metadata.get("uid"), metadata.get("resourceVersion"))
         return obj
 
-    def list(self, kind: Kind, version: str, namespace: str, labels: str, parse: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, version: str, namespace: str, labels: str, parse: Callable[[Object], T]) -> list[T]:
         """Request all pages of a list, and return its parsed objects."""
         action = f"list {kind.resource} in {namespace or 'all namespaces'}"
         pager = Pager(self._limits)
@@ -93,7 +91,7 @@ class ContinueTokenExpired(Exception):
     """Raised when a continue token has expired (HTTP 410), which invalidates the pages read so far."""
 
 
-def read_pages(
+def read_pages[T](
     fetch: Callable[[str], Object],
     check_version: Callable[[int], None],
     parse: Callable[[Object], T],
@@ -115,7 +113,7 @@ def read_pages(
     raise Unreachable(f"{action}: the continue token expired {MAX_LIST_ATTEMPTS} times in a row")
 
 
-class _ListAttempt(Generic[T]):
+class _ListAttempt[T]:
     """One attempt to read a list from its first page."""
 
     def __init__(self, parse: Callable[[Object], T], action: str, namespace: str) -> None:

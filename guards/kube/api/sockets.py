@@ -53,10 +53,9 @@ def create_pool_manager(
 
 
 def tls_context(endpoint: Endpoint, cert_reqs: int | str | None) -> ssl.SSLContext:
-    """Return a TLS context that validates certificate chains as kubectl does, on every Python version.
+    """Return a TLS context that validates certificate chains as kubectl does.
 
-    From 3.13, Python's default is strict X.509, which rejects a CA without keyUsage (MicroK8s, old EKS). Before 3.13,
-    it rejects an intermediate CA as the trust anchor.
+    Python's default is strict X.509, which rejects a CA without keyUsage (MicroK8s, old EKS).
     """
     context = create_urllib3_context(cert_reqs=resolve_cert_reqs(cert_reqs), verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
     if endpoint.ca_file:

@@ -134,7 +134,7 @@ def parse_bookmark_version(line: bytes) -> int:
         return 0
     try:
         return int(parse_strict_json(line)["object"]["metadata"]["resourceVersion"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return 0
 
 

@@ -222,7 +222,7 @@ def read_backstop_creation_time(cluster: ManagementCluster, namespace: str) -> d
     """Return when the backstop's CronWorkflow was created, or None if there is none. Raises KubeError."""
     try:
         return creation_time(cluster.get(CRON_WORKFLOW, namespace, BACKSTOP_NAME))
-    except (NotFound, NotServed):
+    except NotFound, NotServed:
         return None
 
 

@@ -129,7 +129,7 @@ def parse_refusal(text: str) -> Refusal | None:
     """
     try:
         return type_adapter(Refusal).validate_python(migrate_remedies(json.loads(text))) if text else None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -205,7 +205,7 @@ def _load_json_rows(node: Object) -> list[Object]:
     """Return the JSON objects in the node's `events` output. Empty if the output is missing or invalid."""
     try:
         rows = json.loads(get_output(node, EVENTS_OUTPUT) or "[]")
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return []
     if isinstance(rows, list) and all(isinstance(row, dict) for row in rows):
         return rows
@@ -220,7 +220,7 @@ def _decode_events(rows: list[Object]) -> list[Event]:
             continue
         try:
             event = _event_validator(row["type"]).validate_python(migrate_remedies(row))
-        except (ValidationError, RecursionError):
+        except ValidationError, RecursionError:
             return []
         if _lacks_time_zone(event):
             return []

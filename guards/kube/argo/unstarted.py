@@ -8,7 +8,7 @@ module copies it from there.
 import re
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
-from typing import NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 from guards.kube.access import ANY_LABELS, EVENT, Kind
 from guards.kube.argo.nodes import FAILED_PHASES, nodes_by_id
@@ -17,7 +17,6 @@ from guards.kube.fields import get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
 
-T = TypeVar("T")
 CANNOT_START_PREFIX = "its pod cannot start: "
 MAX_CAUSE_CHARS = 400
 _CANNOT_START_KEY = "cannotStart"  # only in the copy of a node that `explain_unstarted_pods` returns
@@ -30,7 +29,7 @@ _CONTAINER_FAILURES = ("Failed", "InspectFailed", "ErrImageNeverPull")
 class EventLister(Protocol):
     """The part of the ManagementCluster interface that is needed to list Events."""
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]": ...
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]: ...
 
 
 class _Event(NamedTuple):

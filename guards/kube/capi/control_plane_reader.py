@@ -137,7 +137,7 @@ def read_machine_events(
         events = cluster.list(EVENT, namespace, ANY_LABELS, read)
     except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
         raise
-    except (Forbidden, NotServed):
+    except Forbidden, NotServed:
         return None
     oldest_first = sorted(filter(None, events), key=lambda pair: pair[1].last_seen_at)
     return dict(oldest_first)  # a Machine's newer Event overwrites its older one
@@ -297,7 +297,7 @@ def why_conditions_may_be_stale(
         raise
     except Forbidden as error:
         return (f"{reference} cannot be read ({error}): next: {INSTALL_HINT}",)
-    except (NotFound, NotServed):
+    except NotFound, NotServed:
         pass
     problem = why_reconcile_may_end_early(template, cluster_uid)
     return (f"{reference} {problem}",) if problem else ()

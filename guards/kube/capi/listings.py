@@ -5,7 +5,7 @@ When the kind is listed again, only the objects that have changed are parsed. A 
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.kube.access import Kind
 from guards.kube.errors import Malformed, NotFound
@@ -13,8 +13,7 @@ from guards.kube.fields import attribute_to_object, describe_object, get_str, re
 from guards.kube.ports import ManagementCluster, Object
 from guards.kube.rate_limit import RateLimiter
 
-T = TypeVar("T")
-ObjectParser = Callable[[Object, str], T]
+type ObjectParser[T] = Callable[[Object, str], T]
 """The type of a function that parses a Kubernetes object, given the API version at which it was served."""
 
 
@@ -46,19 +45,19 @@ class ObjectCache:
         for kind in kinds:
             self._cache.pop(kind, None)
 
-    def get_or_load(self, kind: Kind, load: Callable[[], T]) -> T:
+    def get_or_load[T](self, kind: Kind, load: Callable[[], T]) -> T:
         """Return the cached result for this Kubernetes kind. On a cache miss, call `load` and cache its result."""
         if kind not in self._cache:
             self._cache[kind] = load()
         value: T = self._cache[kind]
         return value
 
-    def fetch_one(self, kind: Kind, name: str, parse: ObjectParser[T]) -> T:
+    def fetch_one[T](self, kind: Kind, name: str, parse: ObjectParser[T]) -> T:
         """Get and parse one object by name, bypassing the cache. Raise NotFound if it does not exist."""
         item = self.cluster.get(kind, self.namespace, name)
         return self.parse_if_changed(kind, item, lambda: _parse_object(parse, item, read_api_version(item, kind)))
 
-    def parse_if_changed(self, kind: Kind, item: Object, parse: Callable[[], T]) -> T:
+    def parse_if_changed[T](self, kind: Kind, item: Object, parse: Callable[[], T]) -> T:
         """Return `parse()`, or its last result for this kind if `item` is the same as it was then."""
         state = (get_str(item, "metadata", "resourceVersion"), item)
         if kind not in self._last_parsed or self._last_parsed[kind][0] != state:
@@ -66,12 +65,14 @@ class ObjectCache:
         row: T = self._last_parsed[kind][1]
         return row
 
-    def list_all(self, kind: Kind, parse: ObjectParser[T], labels: str | None = None) -> list[T]:
+    def list_all[T](self, kind: Kind, parse: ObjectParser[T], labels: str | None = None) -> list[T]:
         """Return the rows of a kind, listing them if they are not cached. `labels` defaults to the Cluster's."""
         selector = self._labels if labels is None else labels
         return self.get_or_load(kind, lambda: self._list(kind, parse, selector))
 
-    def list_including(self, kind: Kind, parse: ObjectParser[T], key: Callable[[T], str], needed: set[str]) -> list[T]:
+    def list_including[T](
+        self, kind: Kind, parse: ObjectParser[T], key: Callable[[T], str], needed: set[str]
+    ) -> list[T]:
         """Return all parsed objects of a kind. If the cache lacks a required object, fetch the list again, once.
 
         `needed` holds the keys of the required objects, and the function `key` returns an object's key.
@@ -83,7 +84,7 @@ class ObjectCache:
             rows = self.list_all(kind, parse)
         return rows
 
-    def list_or_fetch(self, kind: Kind, parse: ObjectParser[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
+    def list_or_fetch[T](self, kind: Kind, parse: ObjectParser[tuple[T, Any]], needed: dict[str, T]) -> dict[T, Any]:
         """Return the parsed objects of a kind. Any object in `needed` that the list response lacks is fetched by name.
 
         The list request selects by a label that an object may lack or lose, so an unlisted object may still exist.
@@ -95,7 +96,7 @@ class ObjectCache:
                 rows.update([self.fetch_one(kind, name, parse)])  # `rows` is cached, so this is cached too
         return rows
 
-    def _list(self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:
+    def _list[T](self, kind: Kind, parse: ObjectParser[T], labels: str) -> list[T]:
         """List the kind again, reusing the parsed row of each object whose resourceVersion is unchanged."""
         previous: dict[_Revision, T] = self._rows_by_revision.get(kind, {})
         current: dict[_Revision, T] = {}
@@ -105,7 +106,7 @@ class ObjectCache:
                 metadata = item["metadata"]
                 revision = item["apiVersion"], metadata["uid"], metadata["resourceVersion"]
                 row = previous[revision]  # it was checked at that time
-            except (KeyError, TypeError):
+            except KeyError, TypeError:
                 version = read_api_version(item, kind)
                 uid = require_str(item, "metadata", "uid")
                 revision = item["apiVersion"], uid, require_str(item, "metadata", "resourceVersion")
@@ -119,7 +120,7 @@ class ObjectCache:
         return rows
 
 
-def _parse_object(parse: ObjectParser[T], item: Object, version: str) -> T:
+def _parse_object[T](parse: ObjectParser[T], item: Object, version: str) -> T:
     try:
         return parse(item, version)
     except Malformed as error:

@@ -30,7 +30,7 @@ class HolderIdentity:
         return f"{self.namespace}/{self.workflow_name}/{self.uid}"
 
     @classmethod
-    def parse(cls, identity: str) -> "HolderIdentity | None":
+    def parse(cls, identity: str) -> HolderIdentity | None:
         """Parse a holderIdentity, or return None if it is not in the `namespace/workflow/uid` format."""
         parts = identity.split("/")
         return cls(*parts) if len(parts) == 3 and all(parts) else None

@@ -155,7 +155,7 @@ class LeaseLock:
             bodies.set_state(body, lease_state)
             try:
                 self._lease = self._cluster.update(LEASE, self._namespace, body)
-            except (Conflict, NotFound):
+            except Conflict, NotFound:
                 previous_lease = self._lease
                 self._reread()
                 # The `stop` command and the backstop job may write the request annotation without holding the Lease.

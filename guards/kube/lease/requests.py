@@ -10,7 +10,6 @@ holding the Lease is that `preflight` adds last copies.
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 from guards.core.request_record import RequestRecord
 from guards.kube.access import LEASE
@@ -24,7 +23,6 @@ from guards.shared.naming import lease_name
 
 MAX_ATTEMPTS = 8  # a write can conflict with any other writer, such as the holder renewing the Lease
 
-T = TypeVar("T")
 RecordUpdate = Callable[[RequestRecord], RequestRecord]
 
 
@@ -59,7 +57,7 @@ def add_last_copies(cluster: ManagementCluster, parameters: Parameters, names: f
     _retry_conflicts(add)
 
 
-def _retry_conflicts(write: Callable[[], T]) -> T:
+def _retry_conflicts[T](write: Callable[[], T]) -> T:
     for _ in range(MAX_ATTEMPTS - 1):
         with suppress(Conflict):
             return write()

@@ -11,7 +11,6 @@ without that Server, for example, the pool stays one machine short. `read_invent
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TypeVar
 
 from guards.core.gate.preconditions.hosts import Host, HostProblem, HostState, Inventory, TemplateMatch
 from guards.core.model import Pool
@@ -23,7 +22,6 @@ from guards.probes.bare_metal.sidero_servers import has_power_management
 from guards.probes.context import ProbeContext
 from guards.shared.messages.text import printable
 
-T = TypeVar("T")
 _NamespacedName = tuple[str, str]
 
 _MAX_NAME_CHARS = 253  # the longest name of a Kubernetes object
@@ -107,7 +105,7 @@ def _with_namespaced_name(resource: Object) -> tuple[_NamespacedName, Object]:
     return namespaced_name(resource, "metadata"), resource
 
 
-def _list_by_name(context: ProbeContext, group: str, kind: str, read: Callable[[Object], T]) -> dict[str, T]:
+def _list_by_name[T](context: ProbeContext, group: str, kind: str, read: Callable[[Object], T]) -> dict[str, T]:
     def read_with_name(resource: Object) -> tuple[str, T]:
         return require_str(resource, "metadata", "name"), read(resource)
 

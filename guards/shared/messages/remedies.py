@@ -31,7 +31,7 @@ class Risk(StrEnum):
     """The remedy can cost etcd its quorum."""
 
     @classmethod
-    def _missing_(cls, _value: object) -> "Risk":
+    def _missing_(cls, _value: object) -> Risk:
         return cls.DATA  # a value from a newer release is unknown here, so assume that data is at risk
 
 
@@ -57,7 +57,7 @@ class Purpose(StrEnum):
     """Starts a run after another remedy has fixed the cause. It is shown as a follow-up, not as an alternative."""
 
     @classmethod
-    def _missing_(cls, _value: object) -> "Purpose":
+    def _missing_(cls, _value: object) -> Purpose:
         return cls.FIX  # for a value that a newer release has stored
 
 
@@ -71,7 +71,7 @@ class Start(StrEnum):
     AUTOMATIC = "automatic"
 
     @classmethod
-    def _missing_(cls, _value: object) -> "Start":
+    def _missing_(cls, _value: object) -> Start:
         return cls.UNKNOWN  # for a value that a newer release has stored
 
 

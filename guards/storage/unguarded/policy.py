@@ -36,7 +36,7 @@ class VolumePolicy:
     compares_workloads: bool = False  # whether runs compare a successor's workloads with the baseline
 
     @classmethod
-    def from_parameters(cls, parameters: Parameters) -> "VolumePolicy":
+    def from_parameters(cls, parameters: Parameters) -> VolumePolicy:
         # Only the checks that a `storage` entry adds have a slash in their name.
         return cls(
             guards_local_volumes=Probe.LOCAL_VOLUMES in parameters.preconditions.probes,

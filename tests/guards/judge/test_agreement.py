@@ -119,7 +119,7 @@ def export_rejects(commit: Commit) -> bool | None:
     try:
         site = Site.model_validate(config_file(commit.kind, name, version=commit.version, **commit.talos))
         check_patches(site, lambda _cluster, _pool: None)
-    except (SiteError, ValueError):
+    except SiteError, ValueError:
         return True
     return False
 

@@ -70,7 +70,7 @@ class World:
         end = self.seconds + retry_timeout_seconds(self.entry, phase)
         return StepSequence(phase, call, self, PROFILE, lambda: self.seconds).run(end)
 
-    def before(self, **nodes: dict) -> "World":
+    def before(self, **nodes: dict) -> World:
         """Run the step before the machine, and then replace the Nodes."""
         self.prepared = self.run(Phase.BEFORE_MACHINE)
         self.nodes = nodes or {"host": node("new")}

@@ -2,12 +2,9 @@
 client that uses it.
 """
 
-import inspect
-from asyncio import sslproto
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -50,19 +47,6 @@ class Lab:
         for address in addresses:
             self.machines.serve(made, address, tls)
         return made
-
-
-@pytest.fixture(autouse=True)
-def _oldest_python(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Emulate Python 3.11.2, which unlike later versions cannot abort a TLS connection that was closed twice."""
-    if "exc" in inspect.signature(sslproto.SSLProtocol._abort).parameters:
-        return  # the emulation needs the internals of that version
-
-    def abort(transport: Any) -> None:
-        transport._closed = True
-        transport._ssl_protocol._abort()
-
-    monkeypatch.setattr(sslproto._SSLProtocolTransport, "abort", abort)
 
 
 @pytest.fixture(scope="session")

@@ -25,10 +25,10 @@ class Span(NamedTuple):
     end: tuple[int, int]
 
     @classmethod
-    def of(cls, node: ast.stmt | ast.expr) -> "Span":
+    def of(cls, node: ast.stmt | ast.expr) -> Span:
         return cls((node.lineno, node.col_offset), (node.end_lineno, node.end_col_offset))
 
-    def contains(self, other: "Span") -> bool:
+    def contains(self, other: Span) -> bool:
         return self.start <= other.start and other.end <= self.end
 
 

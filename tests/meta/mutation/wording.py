@@ -48,7 +48,7 @@ def _sentences(node: ast.AST, compared: set[str]) -> Iterator[ast.expr]:
         return
     if _is_sentence(node) and _only_formats(node):
         yield node
-    elif isinstance(node, ast.JoinedStr):  # before Python 3.12, a literal part has the position of the whole string
+    elif isinstance(node, ast.JoinedStr):  # its literal parts are no expressions of their own
         for part in node.values:
             if isinstance(part, ast.FormattedValue):
                 yield from _sentences(part.value, compared)

@@ -156,7 +156,7 @@ class Machines:
         self._process.request()
         return replace(self._talos.ask(targets), begun_at=self._process.now())
 
-    def connect(self, machine: Any) -> "Channel":
+    def connect(self, machine: Any) -> Channel:
         self._process.request()
         return Channel(self._stage, self._process, self._talos.connect(machine), machine.address)
 

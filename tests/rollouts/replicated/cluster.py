@@ -93,7 +93,7 @@ class SlowCluster(SlowApi, Hooked):
         self._request_times = Random(f"requests {scenario.seed}")
 
     @property
-    def active_run(self) -> "Workflow | None":
+    def active_run(self) -> Workflow | None:
         return self.runs[-1] if self.runs and self.runs[-1].phase == "Running" else None
 
     def installed(self) -> dict[str, str]:
@@ -351,7 +351,7 @@ class Workflow(HookedRun):
         cluster._raise_if_dead()
         return pod.result
 
-    def execute(self, seconds: float = math.inf) -> "Workflow":
+    def execute(self, seconds: float = math.inf) -> Workflow:
         try:
             try:
                 super().execute(seconds)

@@ -95,7 +95,7 @@ class Scenario:
     def checked(self) -> bool:
         return self.copies > 0 and not self.unchecked
 
-    def undisturbed(self) -> "Scenario":
+    def undisturbed(self) -> Scenario:
         return replace(self, disturbances=(), bad=None)
 
     def bad_specs(self) -> tuple[str, ...]:

@@ -77,7 +77,7 @@ class Schedule:
         return " ".join((str(self.handover), *(f"{number}:{fault}" for number, fault in self.faults)))
 
     @classmethod
-    def parse(cls, text: str) -> "Schedule":
+    def parse(cls, text: str) -> Schedule:
         """Read what `str` returns."""
         handover, *faults = text.split()
         schedule = cls(Handover(*handover.split("/")))
@@ -91,5 +91,5 @@ class Schedule:
     def is_assumed(self) -> bool:
         return all(fault.is_assumed for _, fault in self.faults)
 
-    def plus(self, number: int, fault: Fault) -> "Schedule":
+    def plus(self, number: int, fault: Fault) -> Schedule:
         return replace(self, faults=(*self.faults, (number, fault)))

@@ -29,7 +29,7 @@ LOST_PODS = {
 class Workflow(WatchedRun):
     """A run that keeps the metadata and the spec with which it was created."""
 
-    def __init__(self, argo: "Argo", record: stored.StoredObject, creator: str) -> None:
+    def __init__(self, argo: Argo, record: stored.StoredObject, creator: str) -> None:
         self.arguments = {row["name"]: row["value"] for row in record.body["spec"]["arguments"]["parameters"]}
         given = {name: value for name, value in self.arguments.items() if value}
         super().__init__(argo, **argo.settings | given, workflowName=record.name, workflowUid=record.uid)

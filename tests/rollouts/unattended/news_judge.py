@@ -17,7 +17,7 @@ MOMENT = 120
 
 
 class NewsJudge:
-    def __init__(self, site: "JudgedInstallation") -> None:
+    def __init__(self, site: JudgedInstallation) -> None:
         self.site = site
         self.seen_ready: set[str] = set()
         self.unavailable_since: dict[str, float] = {}

@@ -54,14 +54,14 @@ class Step:
     run_state: RunState | None = None
     verdicts: list[Verdict] = field(default_factory=list)
 
-    def see(self, *looks: Snapshot) -> "Step":
+    def see(self, *looks: Snapshot) -> Step:
         for seen in looks:
             found = build_poll(self.run_state or RunState(started_at=seen.taken_at), seen, self.parameters)
             self.run_state = found.run_state
             self.verdicts.append(decide(found, self.scope))
         return self
 
-    def restart(self, second: float, renewed: float | None = None) -> "Step":
+    def restart(self, second: float, renewed: float | None = None) -> Step:
         """Simulate a new pod that resumes at `second` from the state in the Lease, last renewed at `renewed`."""
         assert self.run_state is not None
         at: datetime = after(second)

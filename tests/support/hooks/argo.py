@@ -49,9 +49,9 @@ class Shown:
 
 
 class HookedRun(SimulatedRounds, WatchedRun):
-    cluster: "Hooked"
+    cluster: Hooked
 
-    def __init__(self, cluster: "Hooked", **parameters: str) -> None:
+    def __init__(self, cluster: Hooked, **parameters: str) -> None:
         super().__init__(cluster, **parameters)
         self.rounds: list[Shown] = []
 

@@ -1,13 +1,11 @@
 """An in-memory fake management cluster, without server or client, that records every request."""
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar, cast
+from typing import cast
 
 from guards.kube.access import Kind, pluralize_kind
 from guards.kube.errors import KubeError, NotFound, NotServed
 from guards.kube.ports import ManagementCluster, Object
-
-T = TypeVar("T")
 
 
 class Plain:
@@ -37,7 +35,7 @@ class Plain:
         if question in self.fails:
             raise self.fails[question]
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         self._ask(f"list {kind.plural} in {namespace} {labels}".rstrip())
         wanted = dict(one.split("=") for one in labels.split(",") if one)
         found = [item for item in self.objects if item["kind"] == kind.name]

@@ -52,7 +52,7 @@ class Bench:
     def uid(self) -> str:
         return UID if self.run_name == RUN else f"uid-of-{self.run_name}"
 
-    def roll(self) -> "Bench":
+    def roll(self) -> Bench:
         self.simulation.change_pool_spec(
             CONTROL_PLANE if self.step == "control-plane" else WORKERS, version=NEW_VERSION
         )

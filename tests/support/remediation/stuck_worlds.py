@@ -108,7 +108,7 @@ class Stuck:
             return str(error)
         return ""
 
-    def with_machine(self, number: int, **changes: object) -> "Stuck":
+    def with_machine(self, number: int, **changes: object) -> Stuck:
         """Return a copy in which machine `number` of the scope has these changes at the last poll.
 
         Number 0 is the stuck machine.
@@ -120,15 +120,15 @@ class Stuck:
         )
         return replace(self, snapshot=replace(self.snapshot, machines=machines))
 
-    def with_answer(self, number: int, told: TalosAnswer | FailedQuery | None) -> "Stuck":
+    def with_answer(self, number: int, told: TalosAnswer | FailedQuery | None) -> Stuck:
         uid = self.snapshot.machines_in_scope(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, machines=_put(self.answers.machines, uid, told)))
 
-    def with_etcd(self, number: int, told: EtcdView | FailedQuery | None) -> "Stuck":
+    def with_etcd(self, number: int, told: EtcdView | FailedQuery | None) -> Stuck:
         uid = self.snapshot.machines_in_scope(self.scope)[number].uid
         return replace(self, answers=replace(self.answers, etcd=_put(self.answers.etcd, uid, told)))
 
-    def with_cluster(self, **changes: object) -> "Stuck":
+    def with_cluster(self, **changes: object) -> Stuck:
         cluster = replace(self.snapshot.cluster, **changes)  # type: ignore[arg-type]
         return replace(self, snapshot=replace(self.snapshot, cluster=cluster))
 

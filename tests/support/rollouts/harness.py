@@ -108,7 +108,7 @@ class Cluster(Simulation):
     def hold(self) -> None:
         faults.annotate_cluster(self, "capi-rollout/hold", "maintenance")
 
-    def run(self, seconds: float = math.inf, **parameters: str) -> "Run":
+    def run(self, seconds: float = math.inf, **parameters: str) -> Run:
         return Run(self, **parameters).execute(seconds)
 
     def put_workflow(self, name, uid, phase="Running", nodes=None) -> None:
@@ -167,7 +167,7 @@ class Run:
         self.suspension: Wait | None = None
         self.suspensions: list[Wait] = []
 
-    def execute(self, seconds: float = math.inf) -> "Run":
+    def execute(self, seconds: float = math.inf) -> Run:
         """Run all steps and the exit hook. After `seconds` the pod is lost and the Workflow stays Running.
 
         Returns with `suspension` set if the run waits for an approval, or for a time that `seconds` does not reach.
@@ -190,7 +190,7 @@ class Run:
         self.publish("Failed" if result.exit else "Succeeded")
         return self
 
-    def resume(self, seconds: float = math.inf) -> "Run":
+    def resume(self, seconds: float = math.inf) -> Run:
         """Simulate `argo resume` and continue the run."""
         self._end_suspension("Succeeded")
         return self.execute(seconds)

@@ -17,7 +17,7 @@ class Ended(BaseException):
 
 
 class Process:
-    def __init__(self, cluster: "Concurrent", body: Callable[[], object]) -> None:
+    def __init__(self, cluster: Concurrent, body: Callable[[], object]) -> None:
         self._cluster, self._body = cluster, body
         self.has_ended = False
         self.result: object = None

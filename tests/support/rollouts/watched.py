@@ -29,7 +29,7 @@ class WatchedRun(Run):
         self.approval: dict | None = None
         self.report: Result | None = None
 
-    def execute(self, seconds: float = math.inf) -> "WatchedRun":
+    def execute(self, seconds: float = math.inf) -> WatchedRun:
         self.cluster.abandon_at = self.cluster.seconds + seconds
         try:
             result = run_in_order(self._top_level, self.parameters.scope)

@@ -1,7 +1,7 @@
 """A simulation on hosts without a BMC: Sidero Metal's objects, and the Talos API of a host that has no Machine."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.core.evidence import FailedQuery, NoAnswerReason
 from guards.kube.access import ENDPOINT_SLICE, INFRA_GROUP, SIDERO_GROUP, Kind, pluralize_kind
@@ -13,8 +13,6 @@ from guards.simulator.talos import SimulatedTalos
 from guards.simulator.wire.machines import TALOS_VERSION
 from guards.talos.ports import NotConnected, OutcomeUnknown
 from tests.support.simulator.hosts import Host, Running, SideroHosts
-
-T = TypeVar("T")
 
 _GROUPS = {"Server": SIDERO_GROUP, "ServerClass": SIDERO_GROUP, "ServerBinding": INFRA_GROUP}
 _ANY_SERVER = {"serverClassRef": {"kind": "ServerClass", "name": "any"}}
@@ -37,7 +35,7 @@ class SideroSimulation(Simulation):
         self._require_reachable()
         return Kind(name, group, pluralize_kind(name), ("v1alpha2" if group == SIDERO_GROUP else "v1alpha3",))
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         is_template = kind.name == "MetalMachineTemplate"
         if namespace and not is_template:
             return super().list(kind, namespace, labels, read)
@@ -116,7 +114,7 @@ class SimulatedHostClient(SimulatedTalos):
             answers[host] = [self._installation(address) for address in dict.fromkeys(candidates)]
         return answers
 
-    def connect_to(self, expected: TalosInstallation) -> "HostChannel":
+    def connect_to(self, expected: TalosInstallation) -> HostChannel:
         host = self._host_at(expected.address)
         if host is None or self._installation(expected.address) != expected:
             raise NotConnected(f"{expected.address}: another host, installation or boot answers here now")

@@ -4,7 +4,7 @@ import builtins
 import io
 from collections.abc import Callable, Iterator
 from datetime import timedelta
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState
@@ -23,7 +23,6 @@ from guards.simulator.rehearsals.scenarios import SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE
 from workflows.live.polling import SituationReader
 
-T = TypeVar("T")
 RUN = "capi-homelab-x7k2p"
 LABELS = run_metadata("homelab", "default", "all")["labels"]
 
@@ -36,7 +35,7 @@ class Person(Simulation):
 
     nodes: ClassVar[Any] = []
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         if kind.name != "Node":
             return super().list(kind, namespace, labels, read)
         if self.nodes is None:

@@ -75,7 +75,7 @@ class World:
         self.add("storageclasses", name, head=head, provisioner=driver, parameters=parameters)
         return {"storageClassName": name}
 
-    def cluster(self, *nodes: str, name: str = "pg") -> "World":
+    def cluster(self, *nodes: str, name: str = "pg") -> World:
         """Add a healthy Cluster with an instance on each Node. The first is its primary. A single one has no budget."""
         status = {"phase": "Cluster in healthy state", "readyInstances": len(nodes)}
         status |= {"currentPrimary": f"{name}-1", "targetPrimary": f"{name}-1"}

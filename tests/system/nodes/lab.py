@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from pathlib import Path
 from string import Template
-from typing import Any, TypeVar
+from typing import Any
 
 import yaml
 
@@ -27,7 +27,6 @@ from ci.cluster.settings import KIND, ROOT, environment
 from tests.support.site import SAFEGUARDS_OFF
 from workflows.init.image import parse_image_reference
 
-T = TypeVar("T")
 Object = dict[str, Any]
 NUDGE = re.compile(r"kubectl [^;\n]*capi-rollout/nudge=.*?--overwrite")
 
@@ -51,7 +50,7 @@ class CommandFailed(Exception):
     pass
 
 
-def wait_for(what: str, find: Callable[[], T | None], seconds: float = 600) -> T:
+def wait_for[T](what: str, find: Callable[[], T | None], seconds: float = 600) -> T:
     """Call `find` until it returns a truthy value, and return that value.
 
     Failed commands are retried, because the API server may be under replacement.
@@ -144,7 +143,7 @@ class Lab:
         ):
             assert self.shell(command).wait() == 0
 
-    def shell(self, command: str) -> "Command":
+    def shell(self, command: str) -> Command:
         """Start a shell command, such as one that the CLI suggests, in the folder that holds rollout.yaml."""
         return Command(command, self)
 

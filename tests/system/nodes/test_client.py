@@ -20,7 +20,7 @@ from tests.system.nodes.client import ConfigMaps, EtcdKeys, Gauge, Server, Serve
 class Handler(BaseHTTPRequestHandler):
     """Serves the few calls of Kubernetes and etcd that the client makes."""
 
-    server: "Backend"
+    server: Backend
 
     def do_GET(self) -> None:
         self.reply({"items": self.server.stored})

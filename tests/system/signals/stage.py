@@ -57,7 +57,7 @@ class Stage:
     parameters: dict[str, str] = field(default_factory=dict)
     """Workflow parameters to pass to every pod in addition to the defaults."""
     acts: list[Arrived] = field(default_factory=list)
-    pods: list["subprocess.Popen[str]"] = field(default_factory=list)
+    pods: list[subprocess.Popen[str]] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         world = Simulation(remediator=True, seed=self.seed, timings=LAB)
@@ -84,7 +84,7 @@ class Stage:
 
     # pods
 
-    def start(self) -> "subprocess.Popen[str]":
+    def start(self) -> subprocess.Popen[str]:
         """Start a process for the step, as Argo would start a pod. Its output is piped to `stdout`."""
         if self.pods:
             with self.management.lock:
@@ -105,7 +105,7 @@ class Stage:
         self.pods.append(pod)
         return pod
 
-    def reached(self, holds: Callable[[], bool], pod: "subprocess.Popen[str]", seconds: float = 60) -> bool:
+    def reached(self, holds: Callable[[], bool], pod: subprocess.Popen[str], seconds: float = 60) -> bool:
         """Wait until `holds` is true, checking it after every request. Return False if the pod exits first."""
         ended = False
 
@@ -169,7 +169,7 @@ class Stage:
         )
 
 
-def works(pod: "subprocess.Popen[str]") -> bool:
+def works(pod: subprocess.Popen[str]) -> bool:
     """Return whether a thread of the process is running or runnable, so that CPU starvation does
     not count as idleness.
     """

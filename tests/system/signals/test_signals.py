@@ -54,14 +54,14 @@ def stage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stage]:
         yield made
 
 
-def last_word(pod: "subprocess.Popen[str]") -> str:
+def last_word(pod: subprocess.Popen[str]) -> str:
     said, _ = pod.communicate(timeout=120)
     assert "Traceback" not in said, said
     assert not leaks(said)
     return said
 
 
-def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
+def terminate(stage: Stage, pod: subprocess.Popen[str]) -> subprocess.Popen[str]:
     """Simulate a pod eviction by sending SIGTERM to the process, then start and return its replacement."""
     pod.send_signal(signal.SIGTERM)
     code = pod.wait(GRACE)
@@ -70,14 +70,14 @@ def terminate(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[s
     return stage.start()
 
 
-def kill(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
+def kill(stage: Stage, pod: subprocess.Popen[str]) -> subprocess.Popen[str]:
     """Simulate a node's power loss by sending SIGKILL to the process, then start and return its replacement."""
     pod.kill()
     last_word(pod)
     return stage.start()
 
 
-def freeze(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
+def freeze(stage: Stage, pod: subprocess.Popen[str]) -> subprocess.Popen[str]:
     """Simulate a frozen virtual machine by stopping the process for minutes of simulated time."""
     pod.send_signal(signal.SIGSTOP)
     Event().wait(0.3)
@@ -85,7 +85,7 @@ def freeze(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]
     return pod
 
 
-def revive(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
+def revive(stage: Stage, pod: subprocess.Popen[str]) -> subprocess.Popen[str]:
     """Simulate a lost node whose pod resumes while its replacement pod is running. Return the replacement."""
     pod.send_signal(signal.SIGSTOP)
     successor = stage.start()
@@ -95,7 +95,7 @@ def revive(stage: Stage, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]
     return successor
 
 
-def strike(stage: Stage, dice: random.Random, pod: "subprocess.Popen[str]") -> "subprocess.Popen[str]":
+def strike(stage: Stage, dice: random.Random, pod: subprocess.Popen[str]) -> subprocess.Popen[str]:
     """Send one random signal at a random moment and return the pod that is active afterwards."""
     what = dice.choice((terminate, kill, freeze, revive))
     if dice.random() < 0.6:  # around a remediation action, where it matters

@@ -58,7 +58,7 @@ def broken(seed: int, folder: Path) -> Path:
     for file in r.choices(files, k=4):
         try:
             file.write_text(edited(r, file.read_text()))
-        except (yaml.YAMLError, IndexError):
+        except yaml.YAMLError, IndexError:
             continue  # the file is already broken, or empty
     return folder
 

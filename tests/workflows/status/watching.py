@@ -30,7 +30,7 @@ Error: exit status 1
 class Watcher(Client):
     """A client whose waits let the run go on. The run has its own thread, but only one of the two is ever awake."""
 
-    def __init__(self, homelab: "Watched") -> None:
+    def __init__(self, homelab: Watched) -> None:
         super().__init__(homelab.cluster)
         self._homelab, self._cli, self._run = homelab, Semaphore(0), Semaphore(0)
         self.done = None

@@ -9,7 +9,6 @@ a ConfigMap of that name. An object that uses `${VERSION}` is not affected if on
 import re
 from collections.abc import Callable, Iterator
 from functools import cached_property
-from typing import TypeVar
 
 from guards.shared.located import YamlNode
 from workflows.gitops.accounting.builds import find_variable_uses
@@ -22,8 +21,6 @@ from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.kustomize.generators import HASH_SUFFIX
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree, may_have_unread_appliers
-
-T = TypeVar("T")
 
 _VARIABLE_NAME = re.compile(r"\$\{#?(\w+)")  # captures the name in `${NAME}`, `${NAME:=default}` or `${#NAME}`
 _DATA_FIELDS = ("data", "stringData", "binaryData")
@@ -127,7 +124,7 @@ def _can_propagate_change(resource: Object) -> bool:
     return classify_resource(resource) in (Role.MACHINE, Role.SOURCE, Role.DATA, Role.UNKNOWN)
 
 
-def find_entries_by_names(index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
+def find_entries_by_names[T](index: dict[str, list[T]], names: set[str]) -> Iterator[T]:
     """Yield the entries of all these names, in a stable order."""
     for name in sorted(names):
         yield from index.get(name, ())

@@ -51,7 +51,7 @@ def has_same_content(new_node: YamlNode, old_node: YamlNode) -> bool:
     if isinstance(new, dict):
         return new.keys() == old.keys() and all(has_same_content(node, old[key]) for key, node in new.items())
     if isinstance(new, list):
-        return len(new) == len(old) and all(map(has_same_content, new, old))
+        return len(new) == len(old) and all(map(has_same_content, new, old, strict=True))
     return bool(new == old)
 
 

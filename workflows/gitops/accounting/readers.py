@@ -304,7 +304,9 @@ def _changed_input_places(change: ApplierChange) -> set[SourceLocation]:
         places = {applier.manifest.root.place for _, applier in change.applier_versions if applier.manifest}
     new_sources = variable_sources(change.after)
     old_sources = variable_sources(change.before)
-    has_same_sources = len(new_sources) == len(old_sources) and all(map(_are_same, new_sources, old_sources))
+    has_same_sources = len(new_sources) == len(old_sources) and all(
+        map(_are_same, new_sources, old_sources, strict=True)
+    )
     if not has_same_sources:
         places |= {source.root.place for source in (*new_sources, *old_sources)}
     return places

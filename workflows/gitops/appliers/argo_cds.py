@@ -41,7 +41,7 @@ class RepoLocation:
             self._folders.update((stem, *stem.parents))
             self._names.update(stem.parts)
 
-    def proximity_to(self, other: "RepoLocation") -> tuple[int, int]:
+    def proximity_to(self, other: RepoLocation) -> tuple[int, int]:
         """Return how close two paths in the repository are: (folders in common, names in common).
 
         For example, argocd/north and apps/north.yaml have the name "north" in common.

@@ -93,7 +93,7 @@ def _matches_go_glob(path: str, pattern: str) -> bool:
     names = path.split("/")
     # Go negates a character class with `^`, and fnmatch with `!`.
     pattern_parts = os.path.normpath(pattern).replace("[^", "[!").split("/")
-    return len(names) == len(pattern_parts) and all(map(fnmatchcase, names, pattern_parts))
+    return len(names) == len(pattern_parts) and all(map(fnmatchcase, names, pattern_parts, strict=True))
 
 
 def normalize_repo_url(url: str) -> str:

@@ -1,7 +1,6 @@
 """The result of building one kustomization, folder or chart: its objects and its problems."""
 
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.findings import Severity, VerifyFinding, build_and_verify_command, make_error
@@ -9,8 +8,6 @@ from workflows.gitops.kustomize.merge import KustomizeError, MissingTarget
 from workflows.gitops.kustomize.transforms import NamespaceOverride
 from workflows.gitops.objects import Object, ObjectKey
 from workflows.terminal import shell
-
-T = TypeVar("T")
 
 Overlay = dict[str, YamlNode]
 """Fields that an Application or Flux Kustomization writes into the kustomization before the build, by key."""
@@ -51,7 +48,7 @@ class Build:
     def has_checked_objects(self) -> bool:
         return any(resource.is_checked_kind for resource in self.objects)
 
-    def merge_details(self, other: "Build") -> None:
+    def merge_details(self, other: Build) -> None:
         """Merge another build's problems, files and other details, but not its objects, into this build.
 
         Duplicates are skipped, because a base may be included several times.
@@ -65,7 +62,7 @@ class Build:
         self.is_partial |= other.is_partial
         self.has_remote_source |= other.has_remote_source
 
-    def _not_yet_merged(self, details: list[T]) -> list[T]:
+    def _not_yet_merged[T](self, details: list[T]) -> list[T]:
         return [detail for detail in details if id(detail) not in self._merged_ids]
 
     @property

@@ -182,7 +182,7 @@ def _check_json_patch(patch: str, place: SourceLocation, build: Build) -> None:
     if patch.startswith("["):
         try:
             json.loads(patch)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             build.add_error(place, "the patch begins with `[` and is not JSON; write each operation behind a `- `")
 
 

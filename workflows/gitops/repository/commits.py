@@ -64,7 +64,7 @@ class Commit:
             else:
                 self._absent_submodules[prefix + name] = entry
 
-    def find_changed_file_names(self, other: "Commit | None") -> set[str]:
+    def find_changed_file_names(self, other: Commit | None) -> set[str]:
         """Return the files and submodules that differ in `other`, or in the working tree if it is None.
 
         Unlike `changed_file_names`, this includes untracked files and submodules that are not checked out.
@@ -114,7 +114,7 @@ class Commit:
         has_changed = name in self.changed_file_names or target in self.changed_file_names
         return target in self._files and not has_changed
 
-    def is_same_in_commit(self, other: "Commit", path: str) -> bool:
+    def is_same_in_commit(self, other: Commit, path: str) -> bool:
         entry = self._resolve_entry(path)
         return entry is not None and entry == other._resolve_entry(path)
 

@@ -31,7 +31,7 @@ class DocumentCache:
     def __init__(
         self,
         files: FileReader,
-        known: "DocumentCache | None" = None,
+        known: DocumentCache | None = None,
         is_same: Callable[[str], bool] = lambda path: False,
     ) -> None:
         # When two commits are compared, most files are identical. A file for which `is_same` returns True is not

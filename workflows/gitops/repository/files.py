@@ -85,7 +85,7 @@ class Worktree:
                 # The extra byte lets `decode_text` see that a file exceeds the limit.
                 read_limit = min(status.st_size, MAX_FILE_BYTES) + 1
                 return decode_text(file.read(read_limit))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             if os.path.islink(path):
                 raise UnreadableFile("a broken symlink") from None
             return None

@@ -221,7 +221,7 @@ class Repository:
         assert self._cat_file_process.stdout is not None
         return self._cat_file_process.stdin, self._cat_file_process.stdout
 
-    def open_submodule(self, name: str) -> "Repository":
+    def open_submodule(self, name: str) -> Repository:
         """Return the repository of a checked-out submodule."""
         if name not in self._open_submodules:
             self._open_submodules[name] = Repository(f"{self.root_path}/{name}")

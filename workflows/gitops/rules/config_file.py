@@ -98,7 +98,7 @@ def load_config(tree: Tree, path: str) -> Site | None:
     """Return the config file's content, or None if it does not load, which `check_config_loads` reports."""
     try:
         return load(path, read_file=partial(_read_file, tree))
-    except (SiteError, UnreadableFile):
+    except SiteError, UnreadableFile:
         return None
 
 
@@ -216,10 +216,10 @@ class _ClusterName(NamedTuple):
     def __str__(self) -> str:
         return "/".join(filter(None, self))
 
-    def matches(self, other: "_ClusterName") -> bool:
+    def matches(self, other: _ClusterName) -> bool:
         return self.name == other.name and may_be_same_namespace(self.namespace, other.namespace)
 
-    def is_among(self, others: Iterable["_ClusterName"]) -> bool:
+    def is_among(self, others: Iterable[_ClusterName]) -> bool:
         return any(self.matches(other) for other in others)
 
 

@@ -5,7 +5,7 @@ import os
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from guards.checks import objects as object_checks
 from guards.checks.expression import CelMissing, Expression
@@ -29,7 +29,6 @@ from workflows.site import Site
 from workflows.site.model import as_exportable_site
 from workflows.site.sections.check_mistakes import validate_selector
 
-T = TypeVar("T")
 _SELECTOR_TERM = re.compile(
     r"(?P<negation>!?)\s*"
     r"(?P<key>[\w./-]+)\s*"
@@ -133,7 +132,7 @@ class _SuppliedObjects:
             return {}
         raise NotFound(f'{kind.resource} "{name}" not found')
 
-    def list(self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> "list[T]":
+    def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         api_version = f"{kind.group}/{kind.versions[0]}".removeprefix("/")  # the core group has no name
         terms = _TERM_SEPARATOR.split(validate_selector(labels)) if labels else []
 

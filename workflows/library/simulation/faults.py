@@ -40,24 +40,24 @@ class Fault:
     _lasting: timedelta | None = None
 
     @classmethod
-    def never_boots(cls, successor_of: str) -> "Fault":
+    def never_boots(cls, successor_of: str) -> Fault:
         """The machine that replaces this one never boots."""
         return cls("never_boots", successor_of)
 
     @classmethod
-    def broken_daemon_set(cls) -> "Fault":
+    def broken_daemon_set(cls) -> Fault:
         """Every new Node is Ready, but the pod of the DaemonSet `simulated/node-driver` crashes on it."""
         return cls("broken_daemon_set", DAEMON_SET)
 
     @classmethod
-    def power_off(cls, machine: str, *, at: str | timedelta = "0s", after: str | None = None) -> "Fault":
+    def power_off(cls, machine: str, *, at: str | timedelta = "0s", after: str | None = None) -> Fault:
         """The host of this machine is switched off for good, so no successor boots on it either."""
         return cls("power_off", machine, require_duration("at", at), after)
 
     @classmethod
     def failing_check(
         cls, name: str, *, at: str | timedelta = "0s", after: str | None = None, lasting: str | timedelta | None = None
-    ) -> "Fault":
+    ) -> Fault:
         """A check fails, by default forever. A name such as `storage-rook` means all checks of that `storage` entry."""
         duration = None if lasting is None else require_duration("lasting", lasting)
         return cls("failing_check", name, require_duration("at", at), after, duration)

@@ -165,7 +165,7 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
 
     try:
         names = cluster.list(WORKFLOW, situation.run_namespace, _UNFINISHED_SELECTOR, name_if_holder)
-    except (Forbidden, NotServed, Malformed):
+    except Forbidden, NotServed, Malformed:
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
         yield _mutex_notice(f"{situation.run_namespace}/{name}", "a run would wait for it")

@@ -9,16 +9,12 @@ from collections.abc import Callable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 from hera import workflows as hera
 from hera.workflows import models
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-
-def isolate_hera_context(build: Callable[P, T]) -> Callable[P, T]:
+def isolate_hera_context[**P, T](build: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function so that its Hera objects are not added to a `with Workflow(...)` block of the caller.
 
     The same holds for the caller's `with Steps(...)` and `with DAG(...)` blocks.

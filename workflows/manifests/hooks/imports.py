@@ -93,7 +93,7 @@ def parse_script(template: Manifest) -> ast.Module | None:
         return None
     try:
         return ast.parse(str(script.get("source", "")))
-    except (SyntaxError, ValueError):  # the source may be valid only after Argo has replaced its `{{...}}` tags
+    except SyntaxError, ValueError:  # the source may be valid only after Argo has replaced its `{{...}}` tags
         return None
 
 

@@ -182,7 +182,7 @@ def _find_required_modules(template: Manifest) -> list[str] | None:
         return None
     try:
         return sorted(set(_unguarded_imports(ast.parse(source))))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return None
 
 

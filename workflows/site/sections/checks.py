@@ -117,7 +117,7 @@ class Objects(ConfigSection):
     """
 
     @model_validator(mode="after")
-    def _check_consistency(self, info: ValidationInfo) -> "Objects":
+    def _check_consistency(self, info: ValidationInfo) -> Objects:
         if self.name and self.selector:
             raise ValueError("name and selector exclude each other")
         if self.name and self.allow_empty:
@@ -171,7 +171,7 @@ class Prometheus(ConfigSection):
     """Tenant ID for Mimir or Cortex, sent as the header `X-Scope-OrgID`."""
 
     @model_validator(mode="after")
-    def _secret_needs_tls(self) -> "Prometheus":
+    def _secret_needs_tls(self) -> Prometheus:
         if self.secret and urlsplit(self.url).scheme != "https":
             raise ValueError("secret needs an https URL: a credential is never sent unencrypted")
         return self
@@ -203,7 +203,7 @@ class HealthCheck(ConfigSection):
     """
 
     @model_validator(mode="after")
-    def _require_one_source(self) -> "HealthCheck":
+    def _require_one_source(self) -> HealthCheck:
         if (self.objects is None) == (self.prometheus is None):
             raise ValueError("expected exactly one of objects and prometheus")
         return self

@@ -60,7 +60,7 @@ class Infrastructure(ConfigSection):
     """Kind of the infrastructure provider's machine templates, such as `MetalMachineTemplate`."""
 
     @model_validator(mode="after")
-    def _validate_kinds(self) -> "Infrastructure":
+    def _validate_kinds(self) -> Infrastructure:
         """Validate the API group and the kinds, because the generated Role grants access to them."""
         if reason := not_infrastructure_reason(self.group, self.machines):
             raise ValueError(reason)
@@ -240,7 +240,7 @@ class Cluster(ConfigSection):
         raise ValidationError.from_exception_data("Cluster", errors)
 
     @model_validator(mode="after")
-    def _check_consistency(self) -> "Cluster":
+    def _check_consistency(self) -> Cluster:
         if not self.infrastructure:
             raise ValueError("infrastructure: empty, expected at least one")
         if self.overlay in RESERVED_OVERLAYS:
@@ -260,7 +260,7 @@ class Cluster(ConfigSection):
         return self
 
     @model_validator(mode="after")
-    def _reject_safeguards_on_exempt_pools(self) -> "Cluster":
+    def _reject_safeguards_on_exempt_pools(self) -> Cluster:
         """Reject settings that work by withholding a permit, because an exempt pool needs no permits."""
         exempt_pools = [pool for pool in self.workers if pool.name in self.exempt.machine_deployments]
         if self.control_plane and self.exempt.control_plane:

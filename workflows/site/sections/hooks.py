@@ -43,7 +43,7 @@ class HookEnv(ConfigSection):
     """A Kubernetes `EnvVarSource`, such as `secretKeyRef`."""
 
     @model_validator(mode="after")
-    def _require_one_source(self) -> "HookEnv":
+    def _require_one_source(self) -> HookEnv:
         if (self.value is None) == (self.value_from is None):
             raise ValueError("expected exactly one of value and valueFrom")
         return self
@@ -188,7 +188,7 @@ class Hook(ConfigSection):
     """
 
     @model_validator(mode="after")
-    def _check_consistency(self) -> "Hook":
+    def _check_consistency(self) -> Hook:
         sources = (self.python, self.container, self.template_ref)
         if sum(source is not None for source in sources) != 1:
             raise ValueError("expected exactly one of python, container and templateRef")
@@ -265,5 +265,5 @@ class Hooks(ConfigSection):
     def __bool__(self) -> bool:
         return any(self.of(phase) for phase in Phase)
 
-    def __add__(self, other: "Hooks") -> "Hooks":
+    def __add__(self, other: Hooks) -> Hooks:
         return Hooks.model_validate({phase.value: self.of(phase) + other.of(phase) for phase in Phase})

@@ -154,7 +154,7 @@ class JetStream(ConfigSection):
     """
 
     @model_validator(mode="after")
-    def _reject_two_replicas(self) -> "JetStream":
+    def _reject_two_replicas(self) -> JetStream:
         if self.replicas == 2:
             raise ValueError("replicas is 2, which Argo Events refuses: expected 1, or at least 3")
         return self

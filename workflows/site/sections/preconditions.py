@@ -38,7 +38,7 @@ class TalosctlImage(ConfigSection):
     """Image digest (`sha256:...`), to pin the tag."""
 
     @model_validator(mode="after")
-    def _require_tag_for_digest(self) -> "TalosctlImage":
+    def _require_tag_for_digest(self) -> TalosctlImage:
         if self.digest and not self.tag:
             raise ValueError("digest pins one release, but the default tag follows the pools; set tag too")
         return self

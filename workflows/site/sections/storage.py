@@ -115,7 +115,7 @@ class Volumes(ConfigSection):
         return entry
 
     @model_validator(mode="after")
-    def _require_selector_and_protection(self) -> "Volumes":
+    def _require_selector_and_protection(self) -> Volumes:
         if self.driver is None and self.storage_class is None:
             raise ValueError("expected driver, storageClass or both (docs/storage.md)")
         if (self.data is None) == (self.check is None):

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from typing import TypeVar
 
 from guards.kube.access import MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -25,8 +24,6 @@ PROVIDERS = tuple(dict.fromkeys([DEFAULT_PROVIDER, *_ADAPTER_PROVIDERS, OTHER_PR
 
 With `other`, the control-plane object is not read, and a run covers only the workers.
 """
-
-T = TypeVar("T")
 
 
 def adapters_for_kind(kind: str) -> tuple[Adapter, ...]:
@@ -74,7 +71,7 @@ def unsupported_kind_message(kind: str) -> str:
     return f"{kind} is not a supported control plane (supported: {', '.join(KINDS)})"
 
 
-def request_first_served(adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
+def request_first_served[T](adapters: Iterable[Adapter], request: Callable[[Adapter], T]) -> T:
     """Call `request` with each adapter, one per API version, until the cluster serves that version. Return the result.
 
     Raises NotServed if the cluster serves none. API discovery is not used to pick the version: several providers share

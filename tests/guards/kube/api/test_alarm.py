@@ -14,7 +14,7 @@ class World:
     now: float = 100
     rung_at: list[float] = field(default_factory=list)
     started_timers: int = 0
-    running_timers: dict["Timer", float] = field(default_factory=dict)
+    running_timers: dict[Timer, float] = field(default_factory=dict)
 
     def advance(self, seconds: float) -> None:
         end = self.now + seconds

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from datetime import timedelta
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 from cryptography import x509
@@ -192,15 +191,10 @@ def test_kubeconfig_ca_client_certificate_and_tls_server_name_are_used(authority
 
 
 @pytest.mark.thorough
-def test_ca_without_key_usage_is_accepted_on_python_3_13(
-    authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Check that a CA without the KeyUsage extension, like that of MicroK8s, is accepted. urllib3 enables strict X.509
-    checks depending on the Python version.
-    """
+def test_ca_without_key_usage_is_accepted_on_python_3_13(authority: Authority, tmp_path: Path) -> None:
+    """Check that a CA without the KeyUsage extension, like that of MicroK8s, is accepted."""
     extensions = x509.load_pem_x509_certificate(authority.crt).extensions
     assert not any(isinstance(each.value, x509.KeyUsage) for each in extensions)
-    monkeypatch.setattr("urllib3.util.ssl_.sys", Mock(version_info=(3, 13)))
     with (
         serving(context(authority.machine(HERE))) as server,
         client_of(server, ca_file(tmp_path, authority), Limits(max_attempts=1)) as client,

@@ -88,7 +88,7 @@ def read(kept: Mapping[str, str]) -> LeaseState:
     return parse_lease_state({"kind": "Lease", "metadata": metadata})
 
 
-def default(field: "Field[Any]") -> Any:
+def default(field: Field[Any]) -> Any:
     return field.default_factory() if field.default_factory is not MISSING else field.default
 
 

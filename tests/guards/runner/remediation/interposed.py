@@ -19,7 +19,7 @@ class Crash(BaseException):
 class Interposed:
     """A proxy for the Kubernetes or Talos client `door` that numbers every call with the shared `counter`."""
 
-    def __init__(self, door: Any, counter: "Counter") -> None:
+    def __init__(self, door: Any, counter: Counter) -> None:
         self._door, self._counter = door, counter
 
     def __getattr__(self, name: str) -> Any:

@@ -200,7 +200,7 @@ class Departure:
     permit: Grant | None = None
     """The permit that the deletion used. None for a manual delete, and for a scale-down that needs no permit."""
     in_place: bool = False
-    action: "Action | None" = None
+    action: Action | None = None
     """The printed command that caused the deletion."""
     delay: float = 0
     """The seconds from the admission of a late write under a permit until it was stored."""

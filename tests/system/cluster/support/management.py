@@ -13,14 +13,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from ci.cluster.settings import BIN
 from tests.system.cluster.support.api import Api, Object
 
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/test"
 """The pre-terminate hook annotation that keeps a Machine in deletion, to simulate a slow disk wipe."""
-T = TypeVar("T")
 TALOS_LAB = ("--node-ready", "0s", "--reboot", "15s", "--boot", "3s")
 """The flags that set the Node-ready, reboot and boot times in talos-lab, the fake Talos provider used in tests."""
 ROOT = Path(__file__).resolve().parents[4]
@@ -58,7 +57,7 @@ def wait_for_lab(what: str, condition: Callable[[], Any], seconds: float = 120, 
         raise LabFailed(str(error)) from error
 
 
-def played_well(play: Callable[[], T]) -> T:
+def played_well[T](play: Callable[[], T]) -> T:
     """Return the result of `play`, trying up to three times on LabFailed. Each retry appears as a pytest warning."""
     for _ in range(2):
         try:
@@ -146,7 +145,7 @@ class Management:
         """Run `python -m guards` locally without checking its exit code."""
         return self.run(sys.executable, "-m", "guards", *arguments, check=False)
 
-    def submit(self, cluster: str, *flags: str, namespace: str = "default") -> "Run":
+    def submit(self, cluster: str, *flags: str, namespace: str = "default") -> Run:
         """Start a run with `python -m workflows submit`."""
         where = ("--site", str(SITE), "--cluster", cluster, "--cluster-namespace", namespace)
         done = self.workflows("submit", *where, "-o", "name", *flags)
@@ -179,7 +178,7 @@ class Run:
     def message(self) -> str:
         return str(self.workflow().get("status", {}).get("message", ""))
 
-    def ended(self, seconds: float = 300) -> "Run":
+    def ended(self, seconds: float = 300) -> Run:
         """Wait until the Workflow has ended."""
         wait_for(f"the end of {self.name}", self._ends_soon, seconds)
         return self

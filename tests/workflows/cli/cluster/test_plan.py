@@ -20,7 +20,7 @@ Type = Callable[..., Result]
 
 
 @pytest.fixture
-def cluster() -> "Cluster":
+def cluster() -> Cluster:
     """Yield a simulated cluster with no outdated machines."""
     found = Cluster(world("converged"))
     yield found
