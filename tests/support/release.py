@@ -48,11 +48,12 @@ def new_shell(home: Path) -> Shell:
     for folder in ("guards", "workflows", "scripts", "docs", "ci/image"):
         shutil.copytree(ROOT / folder, home / "clone" / folder, ignore=shutil.ignore_patterns("__pycache__"))
     for file in ROOT.iterdir():
-        if file.is_file() and not file.name.startswith("."):
+        if file.is_file() and file.name != ".git":  # in a worktree, that is a file
             shutil.copy(file, home / "clone")
     (home / "clone/.venv").symlink_to(sys.prefix)
     shell(f"{shlex.quote(sys.executable)} -m venv tools && tools/bin/pip install --quiet pipx pypiserver")
-    shell("mkdir -p .local/bin && ln -s ~/tools/bin/pipx .local/bin")
+    python = shlex.quote(os.path.realpath(sys.executable))
+    shell(f"mkdir -p .local/bin && ln -s ~/tools/bin/pipx {python} .local/bin")
     return shell
 
 

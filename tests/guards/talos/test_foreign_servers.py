@@ -277,7 +277,7 @@ def frames(text: str, seen: str, id: str) -> object:
         frames("000000 04 01 00000000", "not an HTTP/2 server", id="acknowledged"),
         frames("000005 04 00 00000000 0000000000", "not an HTTP/2 server", id="wrong-length"),
         frames("00000c 07 00 00000000 000000000000000000000000", "not an HTTP/2 server", id="goaway"),
-        frames("000006 04 00 00000000 0002 00000007", "InvalidSettingsValueError", id="wrong-value"),
+        frames("000006 04 00 00000000 0002 00000007", "ProtocolError", id="wrong-value"),
         frames("000000 04 00 00000000 000000 04 00 00000001", "ProtocolError", id="wrong-later"),
         frames("000000 04 00 00000000 000001 ff 00 00000000 00", "UnknownFrameReceived", id="unknown"),
     ],

@@ -17,7 +17,9 @@ from workflows.site import load
 pytestmark = pytest.mark.thorough
 
 SESSION = """
-import asyncio, os, select, signal, socket, subprocess, sys, time  # these choose their POSIX code at import
+import os
+os.supports_dir_fd.clear()  # as on Windows, where shutil therefore needs no O_NONBLOCK
+import asyncio, select, signal, socket, subprocess, sys, time  # these choose their POSIX code at import
 
 MISSING = {
     os: "getuid geteuid getgid killpg getpgid setsid uname sched_getaffinity memfd_create O_NOFOLLOW O_NONBLOCK",

@@ -118,7 +118,7 @@ def test_likely_mistake_is_a_warning(source: str, warning: str, tmp_path: Path) 
 @pytest.mark.parametrize(
     "source",
     [
-        code("import requests, yaml, os.path, cgi, guards\nfrom kubernetes import client\nfrom google import protobuf"),
+        code("import requests, yaml, os.path, csv, guards\nfrom kubernetes import client\nfrom google import protobuf"),
         code("try:\n    import boto3\nexcept (ImportError, OSError):\n    boto3 = None"),
         code("import contextlib\nwith contextlib.suppress(ImportError):\n    import boto3"),
         code("import typing\nif typing.TYPE_CHECKING:\n    import boto3"),
