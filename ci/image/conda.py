@@ -10,7 +10,7 @@ from ci.image.debian import CERTIFICATES, run
 PYTHON = "3.14"
 PREFIX = "usr/local"  # as in the Containerfile's base image
 _PLATFORMS = {"amd64": "linux-64", "arm64": "linux-aarch64"}
-_UNUSED_PACKAGES = ("pip", "tk", "libpython", "ld_impl_", "libgomp", "_openmp_mutex", "ca-certificates")
+_UNUSED_PACKAGES = ("pip", "tk", "ld_impl_", "libgomp", "_openmp_mutex", "ca-certificates")
 _UNUSED_PATHS = ("include", "share/man", "share/terminfo", "lib/pkgconfig", "ssl", f"lib/python{PYTHON}/site-packages")
 _SCANNED_FIELDS = ("name", "version", "build", "build_number", "subdir", "license")
 """What a scanner needs of a package's record. Other fields have the builder's paths."""
@@ -33,6 +33,8 @@ def install_python(architecture: str, root: Path, downloads: Path) -> None:
     for program in (prefix / "bin").iterdir():
         if program.name not in ("python", "python3", f"python{PYTHON}"):
             program.unlink()
+    for library in (prefix / "lib").glob("libpython*"):  # the program is linked statically
+        library.unlink()
     (prefix / "ssl").mkdir()
     (prefix / "ssl/cert.pem").symlink_to(f"/{CERTIFICATES}")
     (prefix / "ssl/certs").symlink_to(f"/{CERTIFICATES.parent}")

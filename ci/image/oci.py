@@ -8,6 +8,7 @@ import io
 import json
 import os
 import shutil
+import stat
 import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -49,7 +50,7 @@ def anonymous(info: tarfile.TarInfo) -> tarfile.TarInfo:
     """Reset a tar entry's owner, time and mode, so that it does not depend on the builder's user or umask."""
     info.uid = info.gid = info.mtime = 0
     info.uname = info.gname = ""
-    if not info.mode & 0o7000 and not info.issym():
+    if not info.mode & stat.S_ISVTX and not info.issym():
         info.mode = 0o755 if info.mode & 0o100 else 0o644
     return info
 

@@ -59,7 +59,7 @@ def test_rebuild_of_same_source_is_byte_identical(source: Path) -> None:
 
 def test_layer_digest_does_not_depend_on_umask(tmp_path: Path) -> None:
     digests = set()
-    for mode in (0o600, 0o664):
+    for mode in (0o600, 0o664, 0o2664):
         root = tmp_path / str(mode)
         (root / "usr").mkdir(parents=True)
         (root / "usr/file").write_text("x")
