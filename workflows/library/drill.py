@@ -38,7 +38,7 @@ def drill(  # noqa: PLR0913 - the flags of the command
     namespace: str | None = None,
     kubeconfig: str | os.PathLike[str] | None = None,
     context: str | None = None,
-    service: WorkflowsService | None = None,
+    service: "WorkflowsService | None" = None,  # noqa: UP037 - inspect.signature would evaluate it
 ) -> DrillResult:
     """Run a drill, as `capi-rollout drill` does, and return its result. The arguments are those of `submit` and `wait`.
 

@@ -86,7 +86,7 @@ def submit(  # noqa: PLR0913 - the flags of the command
     dry_run: bool = False,
     kubeconfig: str | os.PathLike[str] | None = None,
     context: str | None = None,
-    service: WorkflowsService | None = None,
+    service: "WorkflowsService | None" = None,  # noqa: UP037 - inspect.signature would evaluate it
 ) -> Run:
     """Start a run, as `capi-rollout submit` does, and return at once. The create request is never retried.
 
@@ -146,7 +146,7 @@ def wait(  # noqa: PLR0913 - the connection arguments of `submit`
     namespace: str | None = None,
     kubeconfig: str | os.PathLike[str] | None = None,
     context: str | None = None,
-    service: WorkflowsService | None = None,
+    service: "WorkflowsService | None" = None,  # noqa: UP037 - inspect.signature would evaluate it
 ) -> RunResult:
     """Block until a run finishes and return its result. A failed run is a result, not an exception.
 

@@ -1,12 +1,14 @@
 """The public Python API: its names, its type hints, and an import that loads no dependencies."""
 
 import ast
+import inspect
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+import guards
 import workflows
 from guards.core.verdict import Decision
 from guards.parameters import Parameters
@@ -27,6 +29,14 @@ def test_the_public_names_are_documented() -> None:
     assert all(getattr(workflows, name).__doc__ for name in workflows.__all__)
     with pytest.raises(AttributeError, match="no attribute 'exprot'"):
         getattr(workflows, "exprot")  # noqa: B009 - mypy knows that it is not there
+
+
+@pytest.mark.parametrize("package", [guards, workflows])
+def test_signature_of_each_public_function_can_be_inspected(package) -> None:
+    """That evaluates the annotations, and so fails for an unquoted name that only a type checker imports."""
+    functions = list(filter(inspect.isfunction, (getattr(package, name) for name in package.__all__)))
+    assert functions
+    assert all("return" in inspect.get_annotations(function) for function in functions)
 
 
 def test_no_submodule_of_workflows_has_the_same_name_as_a_public_function_or_class() -> None:
