@@ -20,6 +20,7 @@ from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.files import may_exist
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
 from guards.shared.runs import RunKind
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
@@ -163,7 +164,7 @@ class _HeartbeatSource:
     def read(self) -> Heartbeats | None:
         """Return the latest heartbeats, or None if the cluster is not connected. That can change while the pod runs."""
         marker_key = connected_marker_key(self.parameters.cluster_namespace, self.parameters.cluster_name)
-        if not Path(SECRETS_FOLDER, KUBECONFIGS_SECRET, marker_key).exists():
+        if not may_exist(Path(SECRETS_FOLDER, KUBECONFIGS_SECRET, marker_key)):
             return None
         return self._monitor.start_and_get_latest(self.stop)
 

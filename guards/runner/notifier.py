@@ -34,6 +34,7 @@ from guards.output.journal import Journal
 from guards.parameters import Notify, Parameters
 from guards.runner.receivers import HttpRequest, build_ping_request, build_request
 from guards.runner.session import LeaseSession
+from guards.shared.files import may_exist
 
 SEND_TIMEOUT_SECONDS = 5.0
 RESEND_INTERVAL = timedelta(minutes=1)
@@ -278,4 +279,4 @@ class SecretUrl:
 
     def _read_file(self, name: str) -> str:
         path = self.mount_path / name
-        return path.read_text(encoding="utf-8").strip() if path.exists() else ""
+        return path.read_text(encoding="utf-8").strip() if may_exist(path) else ""

@@ -1,9 +1,18 @@
-"""Read a user-supplied file with a size limit, so that a wrong path cannot exhaust the memory."""
+"""Find and read a user-supplied file. A size limit keeps a wrong path from exhausting the memory."""
 
 import errno
 from pathlib import Path
 
 MIB = 2**20
+
+
+def may_exist(path: Path) -> bool:
+    """Return False only if the file is certainly absent. `Path.exists` also returns False if it is inaccessible."""
+    try:
+        path.stat()
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError | NotADirectoryError)
+    return True
 
 
 def read_limited(path: Path, limit: int = 32 * MIB) -> bytes:

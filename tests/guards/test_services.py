@@ -1,14 +1,17 @@
 """Which clients a step gets."""
 
 import threading
+from datetime import UTC, datetime
 from unittest.mock import Mock, call
 
 import pytest
 
+from guards import services
 from guards.kube.access import WORKFLOW
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.services import build_environment
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from tests.support.hooks.polls import hooks
 
 RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid"}
@@ -45,3 +48,14 @@ def test_only_a_step_that_waits_for_hooks_watches_its_workflow(step, given, watc
     client = Mock()
     build_environment(step, Parameters.model_validate({"clusterName": "homelab"} | given), client, Journal(), Mock())
     assert client.watch_object.call_args_list == ([call(WORKFLOW, "argo", "run")] if watches else [])
+
+
+def test_inaccessible_secret_does_not_count_as_a_cluster_that_is_not_connected(tmp_path, monkeypatch):
+    monkeypatch.setattr(services, "SECRETS_FOLDER", str(tmp_path))
+    stop = threading.Event()
+    stop.set()
+    client = Mock(now=lambda: datetime(2026, 1, 5, tzinfo=UTC))
+    source = services._HeartbeatSource(Parameters.model_validate({"clusterName": "homelab"}), client, stop)
+    assert source.read() is None
+    (tmp_path / KUBECONFIGS_SECRET).symlink_to(KUBECONFIGS_SECRET)  # unlike a permission, a loop also stops root
+    assert source.read().is_outdated(client.now())

@@ -26,6 +26,7 @@ from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
 from guards.shared.durations import format_duration
+from guards.shared.files import may_exist
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
@@ -97,7 +98,7 @@ class ClusterSource:
             return self._from_snapshot(self.snapshot_path)
         if self.from_cluster:
             return self._from_live_cluster()
-        has_config = self.options.site is not None or DEFAULT_SITE_FILE.exists()
+        has_config = self.options.site is not None or may_exist(DEFAULT_SITE_FILE)
         if not has_config and "clusterName" not in self.options.arguments:
             return EXAMPLE_CLUSTER
         return self._from_config()
@@ -147,7 +148,7 @@ class ClusterSource:
     def _load_site_if_any(self) -> Site | None:
         if self.options.site:
             return load_site(self.options.site)
-        if DEFAULT_SITE_FILE.exists():
+        if may_exist(DEFAULT_SITE_FILE):
             return load_site(DEFAULT_SITE_FILE)
         return None
 

@@ -20,6 +20,7 @@ from guards.exits import Exit
 from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
 from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
 from guards.shared.durations import parse_duration
+from guards.shared.files import may_exist
 from guards.shared.parameter_specs import ParameterSpec
 from workflows.terminal.console import print_message
 from workflows.terminal.problem import CommandError
@@ -243,7 +244,7 @@ def _load_optional_site(path: Path | None) -> Site | None:
     """Load the config file. Return None if no path was given and the default file does not exist."""
     if path is not None:
         return load_site(path)
-    if DEFAULT_SITE_FILE.exists():
+    if may_exist(DEFAULT_SITE_FILE):
         return load_site(DEFAULT_SITE_FILE)
     return None
 

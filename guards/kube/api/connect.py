@@ -13,6 +13,7 @@ from pathlib import Path
 from guards.kube.api.clock import monotonic_seconds
 from guards.kube.api.endpoint import Connection, Endpoint, validate_authorization
 from guards.kube.errors import NotConfigured
+from guards.shared.files import may_exist
 
 _SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
@@ -44,9 +45,9 @@ def _in_pod(environ: Mapping[str, str], account: Path) -> bool:
 
     This includes a pod that has neither a token nor a kubeconfig, so that the error names the missing token.
     """
-    if (account / "token").exists():
+    if may_exist(account / "token"):
         return True
-    return "KUBERNETES_SERVICE_HOST" in environ and not Path("~/.kube/config").expanduser().exists()
+    return "KUBERNETES_SERVICE_HOST" in environ and not may_exist(Path("~/.kube/config").expanduser())
 
 
 def _connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Callable[[], float]) -> Connection:
@@ -66,7 +67,7 @@ def _connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Cal
     def load() -> Endpoint:
         return Endpoint(server, TokenFile(folder / "token", monotonic), ca_file=str(ca_file))
 
-    pod_namespace = namespace_file.read_text().strip() if namespace_file.exists() else ""
+    pod_namespace = namespace_file.read_text().strip() if may_exist(namespace_file) else ""
     connection = Connection(IN_CLUSTER, pod_namespace, load)
     connection.get_auth_header()  # report a missing token now instead of at the first request
     return connection

@@ -18,7 +18,7 @@ from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.api.official_client import load_endpoint
 from guards.kube.errors import NotConfigured
 from guards.kube.ports import Object
-from guards.shared.files import read_limited
+from guards.shared.files import may_exist, read_limited
 
 _MIN_SUGGESTION_SIMILARITY = 0.3  # from 0 to 1: how close a context's name must be to a mistyped one
 
@@ -72,7 +72,7 @@ def _require_context(name: str | None, known_names: list[str], path_list: str) -
 def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
     """Return the existing kubeconfig files to read. An explicitly named file must exist, as with kubectl."""
     if kubeconfig:
-        if not Path(kubeconfig).expanduser().is_file():
+        if not _may_be_file(Path(kubeconfig).expanduser()):
             raise NotConfigured(f"--kubeconfig {kubeconfig}: no such file. Next: ls -l {kubeconfig}")
         return [Path(kubeconfig).expanduser()]
 
@@ -80,13 +80,18 @@ def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path
     paths = [Path(part).expanduser() for part in path_list.split(os.pathsep) if part]
     if not paths:
         paths = [Path("~/.kube/config").expanduser()]
-    existing_paths = [path for path in paths if path.is_file()]
+    existing_paths = [path for path in paths if _may_be_file(path)]
     if not existing_paths:
         problem = "there is no ~/.kube/config"
         if path_list:
             problem = f"KUBECONFIG={path_list} names no existing file"
         raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
     return existing_paths
+
+
+def _may_be_file(path: Path) -> bool:
+    """Count an inaccessible file too. If it were skipped, the next one could select another cluster."""
+    return path.is_file() if path.exists() else may_exist(path)
 
 
 def _read_kubeconfig(path: Path) -> Object:

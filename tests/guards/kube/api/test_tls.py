@@ -191,7 +191,7 @@ def test_kubeconfig_ca_client_certificate_and_tls_server_name_are_used(authority
 
 
 @pytest.mark.thorough
-def test_ca_without_key_usage_is_accepted_on_python_3_13(authority: Authority, tmp_path: Path) -> None:
+def test_ca_without_key_usage_is_accepted(authority: Authority, tmp_path: Path) -> None:
     """Check that a CA without the KeyUsage extension, like that of MicroK8s, is accepted."""
     extensions = x509.load_pem_x509_certificate(authority.crt).extensions
     assert not any(isinstance(each.value, x509.KeyUsage) for each in extensions)

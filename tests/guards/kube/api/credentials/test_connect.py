@@ -63,6 +63,13 @@ def test_home_kubeconfig_is_used_as_last_resort(tmp_path: Path, monkeypatch: pyt
     assert connect(None, None, {}, NOWHERE).context == "home"
 
 
+def test_inaccessible_kubeconfig_is_not_skipped_for_the_next_one(tmp_path: Path) -> None:
+    (tmp_path / "loop").symlink_to("loop")  # unlike a permission, a loop also stops root
+    kubeconfig(tmp_path / "other", "other", "other")
+    with pytest.raises(NotConfigured, match="loop/config: Too many levels"):
+        connect(None, None, environ(tmp_path / "loop/config", tmp_path / "other"), NOWHERE)
+
+
 def test_missing_kubeconfig_file_raises_not_configured(tmp_path: Path) -> None:
     with pytest.raises(NotConfigured, match=r"--kubeconfig .*: no such file\. Next: ls -l"):
         connect(str(tmp_path / "no"), None, {}, NOWHERE)
