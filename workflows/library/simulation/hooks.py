@@ -28,7 +28,7 @@ from guards.shared.messages.text import short_repr
 from workflows.library.errors import RunError
 from workflows.library.simulation.arguments import require_known
 from workflows.library.simulation.results import HookCall
-from workflows.manifests.hooks.program import accepts_keyword
+from workflows.manifests.hooks.program import accepts_keyword, signature_of
 from workflows.manifests.hooks.values import is_always_empty
 from workflows.rehearse.surroundings import HookAttempt
 from workflows.site import Hook, Site
@@ -137,7 +137,7 @@ class SimulatedHooks:
 
         key = HookKey(phase, hook.name)
         if key in self._stand_ins:
-            arguments = set(inspect.signature(self._stand_ins[key]).parameters)
+            arguments = set(signature_of(self._stand_ins[key]).parameters)
         else:
             from workflows.manifests.hooks.templates import load_hook_template  # loads Hera, which is slow
 
@@ -229,7 +229,7 @@ def _require_callable(function: Callable[..., object], hook: Hook) -> None:
         raise RunError(f"hook {hook.name} is {short_repr(function)}, expected an ordinary function")
     names = [*hook.values, *hook.with_]
     try:
-        signature = inspect.signature(function)
+        signature = signature_of(function)
         placeholders = {name: "" for name in names if accepts_keyword(function, name)}
         signature.bind(**placeholders)
     except (TypeError, ValueError) as error:

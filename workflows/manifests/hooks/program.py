@@ -13,6 +13,7 @@ import dis
 import inspect
 import re
 import textwrap
+from annotationlib import Format, ForwardRef
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from types import CodeType, NoneType, UnionType
@@ -85,7 +86,7 @@ def _format_arguments(
     function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]
 ) -> Iterator[str]:
     """Yield the source text of each keyword argument in the call of the function."""
-    parameters = inspect.signature(function).parameters
+    parameters = signature_of(function).parameters
     for name in HOOK_INPUTS:
         if accepts_keyword(function, name):
             yield f'{name}=values["{name}"]'
@@ -211,11 +212,13 @@ def require_matching_parameters(
 
 def _require_text_keywords(function: Callable[..., Any], constants: Mapping[str, str], values: Collection[str]) -> None:
     """Raise `UserCodeError` unless the function can take its values as keyword arguments of type `str`."""
-    parameters = inspect.signature(function).parameters
+    parameters = signature_of(function).parameters
     for name, parameter in parameters.items():
         if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
             raise UserCodeError(f"its parameter {name} is positional", "declare it so that it can be passed by keyword")
         gets_a_value = name in (*values, *constants) or parameter.kind is parameter.VAR_KEYWORD
+        if gets_a_value and isinstance(parameter.annotation, ForwardRef):
+            raise UserCodeError(f"the annotation of its parameter {name} has an undefined name", "annotate it as str")
         if gets_a_value and not _is_string_annotation(parameter.annotation, function.__globals__):
             type_name = inspect.formatannotation(parameter.annotation)
             raise UserCodeError(
@@ -225,16 +228,21 @@ def _require_text_keywords(function: Callable[..., Any], constants: Mapping[str,
             )
 
 
+def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+    """Return the signature of a user's function, whose annotations may name what only a type checker imports."""
+    return inspect.signature(function, annotation_format=Format.FORWARDREF)
+
+
 def accepts_keyword(function: Callable[..., Any], name: str) -> bool:
     """Return whether the function takes this keyword argument, by name or through `**kwargs`."""
-    parameters = inspect.signature(function).parameters
+    parameters = signature_of(function).parameters
     return name in parameters or any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
 
 
 def inspect_parameters(function: Callable[..., Any]) -> dict[str, bool]:
     """Map the name of each of the function's parameters, except `**kwargs`, to whether it is required."""
     is_required_by_name = {}
-    for name, parameter in inspect.signature(function).parameters.items():
+    for name, parameter in signature_of(function).parameters.items():
         if parameter.kind is not parameter.VAR_KEYWORD:
             is_required_by_name[name] = parameter.default is parameter.empty
     return is_required_by_name
@@ -262,20 +270,27 @@ def _escape_source(source: str) -> str:
     """Rewrite each `{{` and `$$` in Python source, because Argo and Kubernetes would alter them.
 
     Several other spellings are tried, such as `{ {` or an escape sequence. The first that leaves the syntax tree
-    unchanged is used.
+    unchanged is used. The hook's image may have a Python before 3.12, which allows no backslash in an f-string's field.
     """
     tree = ast.dump(ast.parse(source))
+    backslash_count = _count_backslashes_in_fields(source)
     while match := _UNSAFE_SEQUENCE.search(source):
         before = source[: match.start()]
         after = source[match.end() :]
         for spelling in _spellings(source[match.start()]):
-            if _parses_to(before + spelling + after, tree):
-                source = before + spelling + after
+            rewritten = before + spelling + after
+            if _parses_to(rewritten, tree) and _count_backslashes_in_fields(rewritten) == backslash_count:
+                source = rewritten
                 break
         else:
             line = source.splitlines()[before.count("\n")].strip()
             raise UserCodeError(f"Argo would rewrite {match[0]} in `{line}`", "write it without the doubled character")
     return source
+
+
+def _count_backslashes_in_fields(source: str) -> int:
+    fields = (node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FormattedValue))
+    return sum((ast.get_source_segment(source, field) or "").count("\\") for field in fields)
 
 
 def _spellings(char: str) -> Iterator[str]:

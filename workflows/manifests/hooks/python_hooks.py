@@ -11,6 +11,7 @@ inline script, or rejected if it depends on a feature of the runner.
 
 import inspect
 import re
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from copy import copy
 from pathlib import Path
@@ -115,7 +116,7 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
     """Raise `UserCodeError` for an annotation that only Hera's runner acts on. A hook would silently ignore it."""
     advice = "use plain `str` parameters that are named after the run's values, and return the result"
     function = inspect.unwrap(function)
-    for name, raw_annotation in inspect.get_annotations(function).items():
+    for name, raw_annotation in get_annotations(function, format=Format.FORWARDREF).items():
         annotation = resolve_annotation(raw_annotation, function.__globals__)
         if problem := _describe_runner_feature(name, annotation):
             subject = "its return value" if name == "return" else f"its parameter {name}"

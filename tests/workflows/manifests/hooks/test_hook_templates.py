@@ -57,6 +57,22 @@ def test_script_hook_receives_values_and_constants_as_unmodified_strings(text: s
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("doubled", ["{{", "$$"])
+def test_field_of_an_f_string_gets_no_backslash_which_older_pythons_reject(doubled: str, tmp_path: Path) -> None:
+    template = mine(tmp_path, f"""@script()\ndef hook(node):\n    return f"{{node + '{doubled}'}}"\n""")
+    assert "\\" not in template["script"]["source"]
+    assert run(template, node="n").stdout == f"n{doubled}\n"
+
+
+@pytest.mark.thorough
+def test_annotation_may_name_what_is_not_imported_unless_the_parameter_gets_a_value(tmp_path: Path) -> None:
+    template = mine(tmp_path, "@script()\ndef hook(node: str, limit: Decimal = 0) -> Decimal:\n    return node\n")
+    assert run(template, node="n").stdout == "n\n"
+    with pytest.raises(SiteError, match="parameter node has an undefined name"):
+        mine(tmp_path, "@script()\ndef hook(node: Optional[str]): pass\n")
+
+
+@pytest.mark.thorough
 def test_doubled_braces_and_dollar_signs_in_hook_source_are_preserved(tmp_path: Path) -> None:
     expression = r"""[f"{{{node}}}", "{{{a}}", r"{{\d$$", rf"{{\d{node}", rb'{{'.decode(), len({{1: 2}[1]}), "$$$"]"""
     template = mine(tmp_path, f"@script()\ndef hook(node):\n    # {{{{ comment\n    return {expression}\n")
