@@ -41,18 +41,23 @@ def drain(  # noqa: C901 - only this function is exported, so it contains its he
     node: str, run: str, seconds: str = "480", keep_namespaces: str = "rook-ceph,longhorn-system,piraeus-datastore"
 ) -> None:
     import signal
+    import ssl
     import sys
     import time
     from http import HTTPStatus
 
     from kubernetes import client, config
     from kubernetes.client import V1Node, V1Pod
+    from urllib3.util import create_urllib3_context
 
     annotation = "capi-rollout/cordoned-by"
     drain_label = "cluster.x-k8s.io/drain"
     kept_namespaces = keep_namespaces.replace(",", " ").split()
     deadline = time.monotonic() + float(seconds)
     api = client.CoreV1Api(config.new_client_from_config())
+    # Accept the certificates that kubectl accepts. By default, Python rejects a CA without keyUsage.
+    tls = api.api_client.rest_client.pool_manager.connection_pool_kw
+    tls["ssl_context"] = create_urllib3_context(cert_reqs=tls["cert_reqs"], verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
 
     def log(text: str) -> None:
         print(text, file=sys.stderr)  # standard output would be stored as the hook's result
@@ -185,11 +190,17 @@ def drain(  # noqa: C901 - only this function is exported, so it contains its he
 
 @script()
 def uncordon() -> None:
+    import ssl
+
     from kubernetes import client, config
+    from urllib3.util import create_urllib3_context
 
     annotation = "capi-rollout/cordoned-by"
     patch = {"metadata": {"annotations": {annotation: None}}, "spec": {"unschedulable": None}}
     api = client.CoreV1Api(config.new_client_from_config())
+    # Accept the certificates that kubectl accepts. By default, Python rejects a CA without keyUsage.
+    tls = api.api_client.rest_client.pool_manager.connection_pool_kw
+    tls["ssl_context"] = create_urllib3_context(cert_reqs=tls["cert_reqs"], verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
     for node in api.list_node(_request_timeout=20).items:
         if annotation in (node.metadata.annotations or {}):
             api.patch_node(node.metadata.name, patch, _request_timeout=20)

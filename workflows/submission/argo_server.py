@@ -14,6 +14,7 @@ creating a Workflow.
 import copy
 import queue
 import re
+import ssl
 import threading
 import warnings
 from collections.abc import Callable, Mapping
@@ -24,6 +25,8 @@ from typing import Any, NoReturn
 from urllib.parse import quote, urlsplit
 
 from hera.workflows import WorkflowsService, models
+from requests.adapters import HTTPAdapter
+from urllib3.util import create_urllib3_context
 
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
@@ -61,7 +64,21 @@ def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
     service.token = token or None
     service.client_certs = None
     service.session.auth = lambda request: request
+    service.session.mount("https://", _GoLikeAdapter(verifies=bool(service.verify_ssl)))
     return service
+
+
+class _GoLikeAdapter(HTTPAdapter):
+    """Validates certificates as the argo CLI does. Python's default rejects a CA without keyUsage."""
+
+    def __init__(self, *, verifies: bool) -> None:
+        cert_reqs = ssl.CERT_REQUIRED if verifies else ssl.CERT_NONE
+        self._context = create_urllib3_context(cert_reqs=cert_reqs, verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
+        super().__init__()
+
+    def build_connection_pool_key_attributes(self, *arguments: Any, **options: Any) -> Any:
+        host, pool = super().build_connection_pool_key_attributes(*arguments, **options)
+        return host, {**pool, "ssl_context": self._context}
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,8 @@ import pytest
 from examples.hooks import drain as example
 from tests.support.api.faulty import Faulty, Reply, Request, failure, reply
 from tests.support.api.kubeconfigs import kubeconfig
+from tests.support.api.tls import HERE, ca_file, context, serving
+from tests.support.talos.pki import Authority
 from workflows import run_hook
 
 pytestmark = pytest.mark.thorough
@@ -261,3 +263,18 @@ def test_exported_programs_cordon_and_uncordon(cluster: Cluster, tmp_path: Path)
     assert cluster.nodes["cp1"]["metadata"]["annotations"] == {ANNOTATION: "run-1"}
     assert run_hook(site, "afterRollout", example.uncordon, env=env)
     assert cluster.cordoned() == []
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_hook_accepts_a_trusted_ca_without_key_usage(is_trusted: bool, tmp_path: Path) -> None:
+    authority = Authority()
+    with serving(context(authority.machine(HERE))) as server:
+        server.script = [reply(200, {"items": []})]
+        path = kubeconfig(tmp_path / "kubeconfig", server.url)
+        config = json.loads(path.read_text())
+        trusted = ca_file(tmp_path, authority if is_trusted else Authority())
+        config["clusters"][0]["cluster"]["certificate-authority"] = str(trusted)
+        path.write_text(json.dumps(config))
+        site = Path(example.__file__).parents[1] / "homelab/rollout.yaml"
+        done = run_hook(site, "afterRollout", example.uncordon, env={"KUBECONFIG": str(path)})
+    assert (bool(done), "VERIFY_FAILED" in done.log) == (is_trusted, not is_trusted)

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +13,10 @@ import pytest
 from hera.shared import global_config
 from hera.workflows import WorkflowsService
 
+from tests.support.api.tls import HERE, ca_file, context, serving
 from tests.support.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
+from tests.support.talos.pki import Authority
 from tests.workflows.submission.test_follow import BREACH, DONE, NAME, PENDING, SENTENCE, state
 from workflows import MaybeSubmitted, RunError, RunResult, Site, StillRunning, hera_workflow, submit, wait
 from workflows.submission.argo_server import service_from_environment
@@ -225,6 +228,23 @@ def test_invalid_argo_environment_variable_is_rejected_without_leaking_the_token
     assert argo.requests == []
     assert TOKEN not in result.output
     assert f"ARGO_{name}" in result.stderr
+
+
+@pytest.mark.thorough
+@pytest.mark.filterwarnings("ignore:Unverified HTTPS")
+@pytest.mark.parametrize(
+    ("trusted", "insecure", "connects"), [(True, "", True), (False, "", False), (False, "true", True)]
+)
+def test_ca_without_key_usage_is_accepted_if_it_is_trusted(
+    trusted: bool, insecure: str, connects: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = Authority()
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(ca_file(tmp_path, authority if trusted else Authority())))
+    monkeypatch.setenv("no_proxy", HERE)
+    with serving(context(authority.machine(HERE))) as server:
+        service = service_from_environment({"ARGO_SERVER": server.url, "ARGO_INSECURE_SKIP_VERIFY": insecure})
+        with service.session as session, nullcontext() if connects else pytest.raises(OSError, match="VERIFY_FAILED"):
+            assert session.get(f"{server.url}/x", verify=service.verify_ssl, timeout=10).ok
 
 
 def test_tls_is_verified_unless_turned_off() -> None:
