@@ -1,12 +1,12 @@
 """Which clients a step gets."""
 
 import threading
-from datetime import UTC, datetime
 from unittest.mock import Mock, call
 
 import pytest
 
 from guards import services
+from guards.core.heartbeats import HeartbeatStatus
 from guards.kube.access import WORKFLOW
 from guards.output.journal import Journal
 from guards.parameters import Parameters
@@ -54,8 +54,8 @@ def test_inaccessible_secret_does_not_count_as_a_cluster_that_is_not_connected(t
     monkeypatch.setattr(services, "SECRETS_FOLDER", str(tmp_path))
     stop = threading.Event()
     stop.set()
-    client = Mock(now=lambda: datetime(2026, 1, 5, tzinfo=UTC))
+    client = Mock()
     source = services._HeartbeatSource(Parameters.model_validate({"clusterName": "homelab"}), client, stop)
     assert source.read() is None
     (tmp_path / KUBECONFIGS_SECRET).symlink_to(KUBECONFIGS_SECRET)  # unlike a permission, a loop also stops root
-    assert source.read().is_outdated(client.now())
+    assert source.read().status_of("w-1") is HeartbeatStatus.AWAITED

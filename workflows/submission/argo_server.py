@@ -26,7 +26,6 @@ from urllib.parse import quote, urlsplit
 
 from hera.workflows import WorkflowsService, models
 from requests.adapters import HTTPAdapter
-from urllib3.util import create_urllib3_context
 
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, Kind
@@ -64,16 +63,17 @@ def service_from_environment(environ: Mapping[str, str]) -> WorkflowsService:
     service.token = token or None
     service.client_certs = None
     service.session.auth = lambda request: request
-    service.session.mount("https://", _GoLikeAdapter(verifies=bool(service.verify_ssl)))
+    if service.verify_ssl:
+        service.session.mount("https://", _GoLikeAdapter())
     return service
 
 
 class _GoLikeAdapter(HTTPAdapter):
     """Validates certificates as the argo CLI does. Python's default rejects a CA without keyUsage."""
 
-    def __init__(self, *, verifies: bool) -> None:
-        cert_reqs = ssl.CERT_REQUIRED if verifies else ssl.CERT_NONE
-        self._context = create_urllib3_context(cert_reqs=cert_reqs, verify_flags=ssl.VERIFY_X509_PARTIAL_CHAIN)
+    def __init__(self) -> None:
+        self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self._context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         super().__init__()
 
     def build_connection_pool_key_attributes(self, *arguments: Any, **options: Any) -> Any:
