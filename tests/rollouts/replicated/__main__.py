@@ -8,7 +8,7 @@ import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from functools import partial
-from multiprocessing import Pool
+from multiprocessing import get_context
 from pprint import pformat
 
 import pytest
@@ -138,7 +138,7 @@ def main() -> int:
     elif arguments.jobs == 1:
         passed = summarize(map(play, scenarios))
     else:
-        with Pool(arguments.jobs) as pool:
+        with get_context("fork").Pool(arguments.jobs) as pool:  # a spawned worker cannot import this module
             passed = summarize(pool.imap(play, scenarios))
     return 0 if passed else 1
 

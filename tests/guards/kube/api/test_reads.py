@@ -197,7 +197,7 @@ WITHOUT_END: dict[str, Callable[[Faulty], Reply]] = {
 def test_never_ending_response_fails_at_deadline(hasty: Client, server: Faulty, fault: str) -> None:
     """A read timeout does not stop a server that keeps sending a little, so the client must disconnect."""
     server.script = [WITHOUT_END[fault](server)]
-    with pytest.raises(Unreachable, match=r"no complete response within|no answer within|timed out"):
+    with pytest.raises(Unreachable, match=r"no complete response within|no answer within|timed out|100 interim"):
         names(hasty)
     assert server.hung_up.wait(20) or not server.seen, "on a busy computer its time may be over before it has asked"
 

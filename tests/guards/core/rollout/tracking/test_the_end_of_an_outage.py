@@ -235,17 +235,17 @@ def test_timeout_for_a_workload_api_outage_counts_from_the_first_poll_that_sees_
 def test_random_outages_never_fail_a_healthy_rollout_with_a_budget_violation(data: st.DataObject) -> None:
     """Outages, restarts, probe results and recoveries come in any order, and last under ten minutes in total."""
     step, second = Step().see(make_poll(0)), 0
-    for _ in range(data.draw(st.integers(1, 3), "cuts")):
-        for _ in range(data.draw(st.integers(1, 4), "dark looks")):
-            second += data.draw(st.integers(1, 40), "gap")
-            step.see(make_poll(second, NAMES, probe=data.draw(st.booleans(), "probe")))
-            if data.draw(st.booleans(), "killed"):
+    for _ in range(data.draw(st.integers(1, 3), label="cuts")):
+        for _ in range(data.draw(st.integers(1, 4), label="dark looks")):
+            second += data.draw(st.integers(1, 40), label="gap")
+            step.see(make_poll(second, NAMES, probe=data.draw(st.booleans(), label="probe")))
+            if data.draw(st.booleans(), label="killed"):
                 step.restart(second + 1)
-        order = data.draw(st.permutations(NAMES), "order")
+        order = data.draw(st.permutations(NAMES), label="order")
         for number in range(1, 7):
-            second += data.draw(st.integers(0, 8), "gap")
-            step.see(make_poll(second, order[number:], probe=data.draw(st.booleans(), "probe")))
-        if data.draw(st.booleans(), "killed in sight"):
+            second += data.draw(st.integers(0, 8), label="gap")
+            step.see(make_poll(second, order[number:], probe=data.draw(st.booleans(), label="probe")))
+        if data.draw(st.booleans(), label="killed in sight"):
             step.restart(second + 1)
     assert Exit.REFUSED not in step.exits, step.last.message
 
