@@ -4,6 +4,7 @@ import json
 import ssl
 import subprocess
 import urllib.error
+import urllib.error
 import urllib.request
 from typing import Any
 
@@ -20,8 +21,16 @@ def get(path: str) -> Any:
     """
     context = ssl.create_default_context(cafile=str(PKI / "ca.crt"))
     context.load_cert_chain(PKI / "admin.crt", PKI / "admin.key")
-    with network.inside(), urllib.request.urlopen(SERVER + path, context=context, timeout=10) as answer:  # noqa: S310  fixed https
-        return json.load(answer)
+    return json.loads(_read(SERVER + path, context, timeout=10))
+
+
+def _read(url: str, context: ssl.SSLContext, timeout: float) -> bytes:
+    try:
+        with network.inside(), urllib.request.urlopen(url, context=context, timeout=timeout) as answer:  # noqa: S310  fixed URLs
+            return bytes(answer.read())
+    except urllib.error.HTTPError as error:
+        error.close()  # it holds the connection
+        raise
 
 
 def exists(path: str) -> bool:
@@ -39,10 +48,10 @@ def http_ok(url: str) -> bool:
     """Whether a health endpoint of the cluster answers with success; its certificate may be self-signed."""
     unverified = ssl._create_unverified_context()  # noqa: S323  loopback, nothing is sent
     try:
-        with network.inside(), urllib.request.urlopen(url, timeout=2, context=unverified) as answer:  # noqa: S310  fixed loopback URLs
-            return bool(answer.status == 200)
+        _read(url, unverified, timeout=2)
     except OSError:
         return False
+    return True
 
 
 def kubectl(*arguments: str, stdin: str | None = None) -> str:

@@ -30,8 +30,12 @@ class Server:
     def fetch(self, path: str, method: str = "GET", body: Object | None = None) -> str:
         data = None if body is None else json.dumps(body).encode()
         request = Request(f"{self.url}/{path}", data, {"Authorization": f"Bearer {self.token}"}, method=method)
-        with urlopen(request, timeout=60) as answer:
-            return str(answer.read().decode())
+        try:
+            with urlopen(request, timeout=60) as answer:
+                return str(answer.read().decode())
+        except HTTPError as error:
+            error.close()  # it holds the connection
+            raise
 
     def ask(self, path: str, method: str = "GET", body: Object | None = None) -> Object:
         return dict(json.loads(self.fetch(f"api/v1/{path}", method, body)))
@@ -55,7 +59,6 @@ class Server:
         except HTTPError as error:
             if error.code != 404:
                 raise
-            error.close()
             return None
 
     def press(self, button: str, run: Run) -> Run:
