@@ -4,7 +4,6 @@ import json
 import ssl
 import subprocess
 import urllib.error
-import urllib.error
 import urllib.request
 from typing import Any
 
