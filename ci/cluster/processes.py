@@ -183,11 +183,7 @@ def stop(*doomed: Record, grace: float = 5) -> None:
 
 
 def send(record: Record, how: signal.Signals) -> None:
-    """Signal exactly the recorded process. A pidfd pins the PID before its start time is compared."""
+    """Signal the recorded process, unless another one has its PID now. conda-forge's Python has no `pidfd_open`."""
     with contextlib.suppress(ProcessLookupError):
-        descriptor = os.pidfd_open(record.pid)
-        try:
-            if record.alive():
-                signal.pidfd_send_signal(descriptor, how)
-        finally:
-            os.close(descriptor)
+        if record.alive():
+            os.kill(record.pid, how)
