@@ -37,8 +37,8 @@ def python_base() -> None:
     """
     (name,) = re.findall(r"^FROM (\S+)", (ROOT / "ci/image/Containerfile").read_text(), re.MULTILINE)
     settings = ["ENV PIP_NO_INDEX=1 PIP_FIND_LINKS=/wheels"]
-    folders = {"wheels": FETCHED / "wheels", "local": FETCHED / "local"}
-    commit(name, "python", folders, "cp -r /from/wheels / && cp -a /from/local/. /usr/local", settings)
+    folders = {"wheels": FETCHED / "wheels", "usr/local": FETCHED / "local"}
+    commit(name, "python", folders, "cp -a /from/. /", settings)
 
 
 def load_balancer() -> None:
