@@ -197,7 +197,10 @@ WITHOUT_END: dict[str, Callable[[Faulty], Reply]] = {
 def test_never_ending_response_fails_at_deadline(hasty: Client, server: Faulty, fault: str) -> None:
     """A read timeout does not stop a server that keeps sending a little, so the client must disconnect."""
     server.script = [WITHOUT_END[fault](server)]
-    with pytest.raises(Unreachable, match=r"no complete response within|no answer within|timed out|100 interim"):
+    cause = r"no complete response within|no answer within|timed out"
+    if fault == "100 Continue for ever":  # http.client has a limit of its own, which may come first
+        cause += "|more than 100 interim responses"
+    with pytest.raises(Unreachable, match=cause):
         names(hasty)
     assert server.hung_up.wait(20) or not server.seen, "on a busy computer its time may be over before it has asked"
 
