@@ -252,6 +252,9 @@ class Pool:
     etcd_healthy: bool = False  # as a control plane's provider reports it
     blocked_reason: str = ""  # why the controller says it cannot create or remove the next Machine; for messages only
     provider: str = ""  # of a control plane, as in the `controlPlaneProvider` setting; empty for workers
+    provider_doubt: str = ""  # why it is unclear which provider runs a control plane
+    api_version: str = ""  # at which a control plane was read
+    backs_off: bool = True  # its controller waits longer and longer between retries while the gate rejects its writes
     removal_order: tuple[str, ...] = ()
     """For a control plane: its Machine names, in the order in which the provider removes them.
 
@@ -375,6 +378,7 @@ class ClusterFacts:
     remote_connection_status: Ready  # RemoteConnectionProbe: whether Cluster API can reach the workload cluster's API
     remote_connection_message: str
     failure_domains: tuple[str, ...] = ()  # for control-plane machines, in the order of the Cluster's status
+    all_failure_domains: tuple[str, ...] = ()
     topology: Topology | None = None
     remote_connection_since: datetime | None = None
     control_plane_replicas: int | None = None  # the desired count in the Cluster's status; None if not reported

@@ -26,6 +26,7 @@ from guards.kube.api.permissions import missing_permissions
 from guards.kube.argo.applied import config_map_reader, find_site_values_input, read_installed_parameters
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.identity import find_control_plane
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
@@ -325,11 +326,12 @@ def _detect_provider(api: ManagementCluster, namespace: str, name: str) -> str:
     if reference is None:
         return registry.OTHER_PROVIDER
 
-    # Two providers implement TalosControlPlane, at different API versions. A list request shows which is served.
-    for adapter in registry.adapters_for_kind(reference.kind):
-        with suppress(NotServed):
-            api.list(adapter.kind, namespace, ANY_LABELS, lambda _: None)
-            return adapter.provider
+    with suppress(NotServed):
+        identity, _ = find_control_plane(
+            reference.kind, reference.name, lambda kind: api.list(kind, namespace, ANY_LABELS, dict)
+        )
+        if identity:
+            return identity.adapter.provider
     return registry.OTHER_PROVIDER
 
 

@@ -113,9 +113,7 @@ class ProbeContext:
     def adapter_of(self, pool: Pool) -> Adapter:
         """Return the provider adapter that matches the kind and API version of this control-plane pool."""
         _, _, version = require_str(self.pool_object(pool), "apiVersion").rpartition("/")
-        adapter = registry.adapter_for_version(pool.kind, version)
-        assert adapter is not None, "a poll has only pools that an adapter reads"
-        return adapter
+        return registry.adapters_for_version(pool.kind, version)[0]  # providers that share a version share its fields
 
     def infrastructure_ref_of(self, pool: Pool) -> Reference:
         """Return the infrastructure template of the pool's new machines."""
@@ -139,12 +137,7 @@ class ProbeContext:
 
     def _read_pool(self, pool: Pool) -> Object:
         if pool.scope is Scope.CONTROL_PLANE:
-            # Two providers can share a kind, so request only the API versions of this pool's provider.
-            adapters = registry.adapters_for_kind(pool.kind)
-            versions = tuple(adapter.version for adapter in adapters if adapter.provider == pool.provider)
-            kind = registry.KINDS[pool.kind]
-            provider_kind = Kind(kind.name, kind.group, kind.plural, versions)
-            return self.cluster.get(provider_kind, self.namespace, pool.name)
+            return self.cluster.get(registry.pool_kind(pool.kind, pool.api_version), self.namespace, pool.name)
 
         labels = f"{CLUSTER_LABEL}={self.snapshot.cluster.name}"
         deployment = self.list_by_name(MACHINE_DEPLOYMENT, self.namespace, labels).get(pool.name)

@@ -74,6 +74,7 @@ class PoolRecord(ObjectRecord):
     spec_changed_at: datetime | None = None  # by a commit
 
     # The state of the pool's controller
+    finalizers: tuple[str, ...] = ()  # TalosControlPlanes only
     failed_reconcile_count: int = 0  # in a row, as when the admission policy rejects a write
     retry_at_second: float = -math.inf
     rate_limited_until_second: float = -math.inf  # KubeadmControlPlanes only
@@ -174,6 +175,7 @@ class MachineRecord(ObjectRecord):
     status_stale_until_second: float = -math.inf  # until then, the Machine controller does not update it
     is_rebooting: bool = False
     etcd_stopped: bool = False
+    etcd_leave_failures: int = 0  # so many of the provider's next attempts to remove its etcd member fail
     delete_fails: bool = False  # the control-plane provider removes its etcd member, but fails to delete it
     talos_api_faults: TalosApiFaults = field(default_factory=TalosApiFaults)
 

@@ -30,10 +30,10 @@ from guards.shared.values import Boot
 from guards.simulator import permits, stored
 from guards.simulator.controllers import lifecycle
 from guards.simulator.records import MachineRecord, ObjectRecord
-from guards.simulator.state import COMMUNITY, KUBEADM
+from guards.simulator.state import COMMUNITY, COMMUNITY_0_13, KUBEADM, SIDEROLABS, SIDEROLABS_0_6
 from guards.simulator.stored import StoredObject, render_stored
 from guards.simulator.volume import Volume
-from guards.simulator.wire import community
+from guards.simulator.wire import talos_versions
 from guards.simulator.wire.objects import api_version
 from guards.simulator.wire.render import omit_status_parts, render
 from guards.simulator.world import World
@@ -53,6 +53,14 @@ KUBEADM_KINDS = frozenset(("KubeadmControlPlane", "KubeadmConfig", "KubeadmConfi
 METAL_KINDS = frozenset(("MetalMachine", "MetalMachineTemplate"))
 
 KUBEADM_CONTROL_PLANE = Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2", "v1beta1"))
+_TALOS_VERSIONS = {
+    (SIDEROLABS, ""): ("v1alpha3",),
+    (SIDEROLABS, SIDEROLABS_0_6): ("v1alpha3", "v1beta1"),
+    (COMMUNITY, ""): ("v1alpha3", "v1beta1"),
+    (COMMUNITY, COMMUNITY_0_13): ("v1beta1", "v1beta2"),
+    (KUBEADM, ""): (),
+}
+"""By provider and line."""
 
 
 class _CachedObject(NamedTuple):
@@ -99,8 +107,8 @@ class Simulation(World):
 
         super().__init__(**world_options)
         self.rbac_provider = self.provider  # the `controlPlaneProvider` for which the Role was exported
-        self.talos_kinds_at_v1beta1 = set(TALOS_KINDS if self.provider == COMMUNITY else ())
-        """The Talos kinds that are served at v1beta1 as well as at v1alpha3."""
+        self.talos_versions = dict.fromkeys(TALOS_KINDS, _TALOS_VERSIONS[self.provider, self.provider_line])
+        """The API versions at which each Talos kind is served. It is stored at the last."""
         self._provider_kinds = METAL_KINDS | (KUBEADM_KINDS if self.provider == KUBEADM else TALOS_KINDS)
 
     # Clock
@@ -146,10 +154,13 @@ class Simulation(World):
         self._list_cache.clear()
         self.resync()
 
-    def upgrade_provider(self) -> None:
-        """Replace the siderolabs Talos providers with the community ones, without regenerating the admission policy."""
-        self.provider = COMMUNITY
-        self.talos_kinds_at_v1beta1 = set(TALOS_KINDS)
+    def upgrade_provider(self, provider: str = COMMUNITY, line: str = "") -> None:
+        """Replace the Talos providers, without regenerating the admission policy."""
+        self.provider, self.provider_line = provider, line
+        self.talos_versions = dict.fromkeys(TALOS_KINDS, _TALOS_VERSIONS[provider, line])
+        self._list_cache.clear()
+        self.control_plane.status = {}  # the conversion keeps none of the conditions
+        self.touch(self.control_plane)
         self.schedule_reconcile(self.control_plane)
 
     # ManagementCluster
@@ -164,6 +175,7 @@ class Simulation(World):
         served_group, version = api_version(name, self.capi_version).split("/")
         if name not in self._provider_kinds or group != served_group:
             raise NotServed(f"{name}: {group} is served without this kind")
+        version = self.talos_versions.get(name, (version,))[0]
         return Kind(name, group, pluralize_kind(name), (version,))
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
@@ -231,8 +243,8 @@ class Simulation(World):
         objects: list[Object] = []
         for kind in sorted({*CAPI_KINDS, *self._provider_kinds, "Lease", "RolloutPermit"}):
             records = self.records_of_kind(kind)
-            if kind in self.talos_kinds_at_v1beta1:
-                objects += [self._render_at_version(record, community.VERSION) for record in records]
+            if len(served := self.talos_versions.get(kind, ())) > 1:
+                objects += [self._render_at_version(record, served[-1]) for record in records]
             else:
                 objects += map(self._render_shared, records)
         return tuple(objects)
@@ -286,10 +298,9 @@ class Simulation(World):
     def _negotiate_version(self, kind: Kind) -> str:
         """Return the API version at which this kind is served. Raise NotServed if the client does not accept it."""
         group, version = self._default_group_version(kind.name)
-        if kind.name in self.talos_kinds_at_v1beta1:
-            # Two versions are served, so the client gets the one that it lists first.
-            served = (version, community.VERSION)
-            version = next((accepted for accepted in kind.versions if accepted in served), version)
+        if served := self.talos_versions.get(kind.name):
+            # Several versions can be served, and the client gets the one that it lists first.
+            version = next((accepted for accepted in kind.versions if accepted in served), served[0])
 
         if version is None or group != kind.group or version not in kind.versions:
             versions = ", ".join(kind.versions)
@@ -338,10 +349,10 @@ class Simulation(World):
         return build_rules()
 
     def _render_at_version(self, record: ObjectRecord, version: str) -> Object:
-        """Render the record, and convert it if it is a Talos kind that was requested at v1beta1."""
+        """Render the record, and convert it if it is a Talos kind that is stored at a later version than v1alpha3."""
         rendered = self._render(record)
-        if record.kind in TALOS_KINDS and version == community.VERSION:
-            return community.convert_to_v1beta1(record, rendered, self.namespace)
+        if len(self.talos_versions.get(record.kind, ())) > 1:
+            return talos_versions.convert(record, rendered, version, self.namespace)
         return rendered
 
     def _render(self, record: ObjectRecord) -> Object:

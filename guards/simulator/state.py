@@ -30,6 +30,9 @@ COMMUNITY = "talos-community"
 KUBEADM = "kubeadm"
 SIMULATED_PROVIDERS = (SIDEROLABS, COMMUNITY, KUBEADM)
 """The simulated control-plane providers, by their names in the config file."""
+SIDEROLABS_0_6 = "0.6"
+COMMUNITY_0_13 = "0.13"
+"""The later lines of the Talos providers. Without one, Sidero Labs' is 0.5, and the community's is 0.9."""
 
 
 class ClusterState(ABC):
@@ -54,6 +57,7 @@ class ClusterState(ABC):
         self.etcd = Etcd(self.make_uid, self.now)
         self.admission = Admission(lambda: self.engine.elapsed_seconds, self.wall_clock)
         self.provider = SIDEROLABS
+        self.provider_line = ""
         self.sync_period_seconds = 600.0  # between the controllers' periodic reconciles, which end a back-off
         self.is_provider_down = False  # only the sidero-community provider can be stopped
 

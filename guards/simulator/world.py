@@ -10,14 +10,19 @@ from guards.simulator import permits
 from guards.simulator.admission import ETCD_HOOK, KUBEADM_HOOK
 from guards.simulator.controllers import lifecycle, machine_status
 from guards.simulator.controllers.community import reconcile_community
-from guards.simulator.controllers.control_plane import add_pre_terminate_hooks
+from guards.simulator.controllers.control_plane import (
+    COMMUNITY_FINALIZER,
+    SIDEROLABS_FINALIZER,
+    add_pre_terminate_hooks,
+)
 from guards.simulator.controllers.deployments import create_machine_set, machine_sets_of, reconcile_deployment
 from guards.simulator.controllers.health_checks import check_health
 from guards.simulator.controllers.kubeadm import reconcile_kubeadm
 from guards.simulator.controllers.siderolabs import reconcile_control_plane
+from guards.simulator.controllers.siderolabs_0_6 import reconcile_siderolabs_0_6
 from guards.simulator.engine import Action
 from guards.simulator.records import ClusterRecord, Condition, MachineRecord, ObjectRecord, PoolRecord, Template
-from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, ClusterState
+from guards.simulator.state import COMMUNITY, KUBEADM, SIDEROLABS, SIDEROLABS_0_6, ClusterState
 from guards.simulator.timing import METAL, Timings
 
 START_TIME = datetime(2026, 1, 5, tzinfo=UTC)
@@ -53,13 +58,14 @@ class World(ClusterState):
         start: datetime = START_TIME,
         enforce: bool = False,
         provider: str = SIDEROLABS,
+        provider_line: str = "",
     ) -> None:
         """Create a settled cluster.
 
         `workers` maps MachineDeployment names to replicas, and `paces` maps pool names to their own timings.
         `control_plane` names the control plane (default: the cluster's name plus `-cp`). `version` is the
         Kubernetes version of all machines. `enforce` installs the admission gate and the RolloutPermit. `provider` is
-        talos, talos-community or kubeadm.
+        talos, talos-community or kubeadm, and `provider_line` selects a later release of the first two.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         if workers is None:
@@ -76,6 +82,7 @@ class World(ClusterState):
         self._triggers: list[tuple[Callable[[], bool], Action]] = []  # from `schedule_when`, not fired yet
         self.enforce = enforce
         self.provider = provider
+        self.provider_line = provider_line
 
         self.cluster = _create_cluster(self, cluster, control_plane or f"{cluster}-cp")
         self._create_pools(control_planes, workers, version)
@@ -102,7 +109,10 @@ class World(ClusterState):
             add_pre_terminate_hooks(self, self.machines(self.control_plane), hook)
             self.admission.gates_delete = True
             self.admission.pre_terminate_hook = hook
-        if self.provider == KUBEADM:
+        if self.provider != KUBEADM:
+            finalizer = COMMUNITY_FINALIZER if self.provider == COMMUNITY else SIDEROLABS_FINALIZER
+            self.control_plane.finalizers = (finalizer,)
+        if self.provider == KUBEADM or self.provider_line == SIDEROLABS_0_6:
             # Write the conditions now. The queued reconciles are dated before the last machine was created.
             self.reconcile(self.control_plane)
 
@@ -139,7 +149,9 @@ class World(ClusterState):
         lifecycle.power_on(self, machine)
 
     def reconcile(self, pool: PoolRecord) -> None:
-        if pool.scope == "control-plane":
+        if pool.scope == "control-plane" and self.provider_line == SIDEROLABS_0_6:
+            reconcile_siderolabs_0_6(self, pool)
+        elif pool.scope == "control-plane":
             _RECONCILERS[self.provider](self, pool)
         else:
             check_health(self, pool)

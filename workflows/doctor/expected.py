@@ -247,7 +247,7 @@ def kinds_to_discover(site: Site) -> set[Kind]:
     kinds = {CLUSTER, WORKFLOW, EVENT_SOURCE}
     for namespace in site.namespaces:
         for adapter in site.adapters_in(namespace):
-            kinds.update(adapter.kinds)
+            kinds.update(kind for each in registry.adapters_for_kind(adapter.kind.name) for kind in each.kinds)
     return kinds
 
 

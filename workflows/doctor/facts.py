@@ -7,10 +7,10 @@ from datetime import datetime
 from functools import cached_property
 
 from guards.kube.access import CLUSTER, Kind
-from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.capi.control_planes.identity import Identity, find_control_plane
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import get_str
+from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.storage.local_volumes import LocalVolume
 from guards.storage.volumes import NODE
@@ -66,26 +66,28 @@ class DoctorFacts:
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.site.clusters))))
 
     def adapter_of(self, cluster: Cluster) -> Adapter | None:
-        """Return the adapter of the provider that the config names for a cluster, or else of the one that it has."""
-        if not self.site.names_provider(cluster):
-            with suppress(KubeError):  # the check of the Clusters reports it
-                if self.get(CLUSTER, cluster.namespace, cluster.name):
-                    return self.live_adapter_of(cluster)
-        return self.site.adapter_of(cluster)
+        """Return the adapter that the Cluster's control plane needs, unless the config names another provider."""
+        configured = self.site.adapter_of(cluster)
+        with suppress(KubeError):  # the check of the Clusters reports it
+            if self.get(CLUSTER, cluster.namespace, cluster.name):
+                live = self.live_adapter_of(cluster)
+                if not self.site.names_provider(cluster) or (live and live.provider == self.site.provider_of(cluster)):
+                    return live
+        return configured
 
     def live_adapter_of(self, cluster: Cluster) -> Adapter | None:
-        """Return the adapter for the kind of control plane that the Cluster has, or None if that is unsupported."""
+        identity = self.identity_of(cluster)
+        return identity.adapter if identity else None
 
-        def require_served(adapter: Adapter) -> Adapter:
-            self.list_objects(adapter.kind, cluster.namespace)  # raises NotServed
-            return adapter
-
-        live_cluster = self.get(CLUSTER, cluster.namespace, cluster.name) or {}
-        adapters = registry.adapters_for_kind(get_str(live_cluster, "spec", "controlPlaneRef", "kind"))
-        if not adapters:
-            return None
-        # Several providers can share a kind's name. Use the first whose API the management cluster serves.
-        return registry.request_first_served(adapters, require_served)
+    def identity_of(self, cluster: Cluster) -> Identity | None:
+        """Return the provider of the Cluster's control plane, or None if its kind is unsupported."""
+        reference = get_dict(self.get(CLUSTER, cluster.namespace, cluster.name) or {}, "spec", "controlPlaneRef")
+        identity, _ = find_control_plane(
+            get_str(reference, "kind"),
+            get_str(reference, "name"),
+            lambda kind: self.list_objects(kind, cluster.namespace),
+        )
+        return identity
 
     def self_managed_cluster(self) -> Cluster | None:
         """Return the configured cluster to which the management cluster's own Nodes belong."""

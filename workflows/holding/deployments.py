@@ -19,8 +19,8 @@ SERVICE_ACCOUNT = Kind("ServiceAccount", "", "serviceaccounts", ("v1",))
 DEPLOYMENT = Kind("Deployment", "apps", "deployments", ("v1",))
 IN_PLACE_FEATURE = "InPlaceUpdates"
 IN_PLACE_DRAIN_WARNING = (
-    "An in-place update drains nothing, so PodDisruptionBudgets do not apply, and a database's primary stops without "
-    "a switchover (docs/storage.md#in-place-updates)"
+    "Cluster API does not drain for an in-place update. Unless your extension does, PodDisruptionBudgets do not apply, "
+    "and a database's primary stops without a switchover (docs/storage.md#in-place-updates)"
 )
 
 

@@ -36,6 +36,7 @@ class GateEvidence:
     inactive_reason: str = ""  # why the policy is not in effect
     configured_providers: tuple[str, ...] = ()
     """The `controlPlaneProvider` of the config file and of the WorkflowTemplate, in that order."""
+    provider_doubt: str = ""  # why the control plane does not show which provider runs it
     exempt_pool_keys: tuple[str, ...] | None = None  # as configured; None if they are unknown
     policy: GatePolicy | None = None
     controllers: tuple[ProviderController, ...] = ()

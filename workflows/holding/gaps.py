@@ -6,7 +6,7 @@ returned. The causes are tried in this order:
 
 1. The pool is meant to go without permits.
 2. The policy is not in effect, or leaves out the cluster or the pool.
-3. For a control plane: `controlPlaneProvider` names the wrong provider, or the kind is not supported.
+3. For a control plane: its provider is unclear, `controlPlaneProvider` names another, or the kind is not supported.
 4. The provider cannot be gated, or the policy was exported for another one.
 5. The provider's release, ServiceAccount or annotations do not fit its type of gate.
 
@@ -23,6 +23,7 @@ from guards.core.wording.phrases import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
+from guards.kube.capi.control_planes.identity import UNCLEAR_PROVIDER_HINT, find_foreign_hook
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.messages.cli_hints import INSTALL_HINT
@@ -56,6 +57,9 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
 
 def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
     """Return the gap of a control plane: first a wrongly configured provider, then one of the provider itself."""
+    if evidence.provider_doubt:
+        return GateGap(pool, evidence.provider_doubt, UNCLEAR_PROVIDER_HINT)
+
     candidates = pool.providers or (registry.OTHER_PROVIDER,)
     fitting = (*candidates, registry.ANY_PROVIDER) if pool.providers else candidates
     for provider in evidence.configured_providers:
@@ -113,6 +117,8 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
         else:
             fix = f"set controlPlaneProvider: {adapter.provider} {APPLY_HINT}"
         return GateGap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
+    if doubt := find_foreign_hook(adapter, evidence.annotation_keys_by_machine):
+        return GateGap(pool, doubt, UNCLEAR_PROVIDER_HINT)
     if isinstance(adapter.gate, DeleteGate):
         return _delete_gate_gap(pool, adapter.gate.hook, evidence)
     return _annotation_gate_gap(pool, adapter.gate, evidence)
@@ -139,17 +145,7 @@ def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gate
 
 
 def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> GateGap | None:
-    """Return the gap of an annotation gate. Only some releases and forks write `etcd-leaving` before they act."""
-    annotation_keys: set[str] = set()
-    for machine_keys in evidence.annotation_keys_by_machine.values():
-        annotation_keys.update(machine_keys)
-
-    # Forks of a provider share its kind. A fork that needs a delete gate shows itself by its hook annotation.
-    fix = "run a supported provider, and name it in controlPlaneProvider (docs/providers.md)"
-    for fork in registry.adapters_for_kind(pool.kind):
-        if isinstance(fork.gate, DeleteGate) and fork.gate.hook in annotation_keys:
-            return GateGap(pool, "its provider deletes a Machine before it sets etcd-leaving", fix)
-
+    """Return the gap of an annotation gate. Only some releases write `etcd-leaving` before they act."""
     oldest, first_unknown = gate.releases
     for controller in evidence.controllers:
         version = controller.version
@@ -158,7 +154,8 @@ def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEv
         if version < oldest:
             return _outdated_provider_gap(pool, installed=str(version), required=str(oldest))
         if version >= first_unknown:
-            return GateGap(pool, f"provider {version} is not known to set etcd-leaving first", fix)
+            cause = f"provider {version} is not known to set etcd-leaving first; known: up to {gate.newest_release}"
+            return GateGap(pool, cause, "upgrade capi-rollout, or run a known release (docs/providers.md)")
     return None
 
 

@@ -16,7 +16,12 @@ from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
-from guards.kube.capi.control_planes.registry import request_first_served
+from guards.kube.capi.control_planes.identity import (
+    UNCLEAR_PROVIDER_HINT,
+    Identity,
+    find_control_plane,
+    find_foreign_hook,
+)
 from guards.kube.capi.rows import deployment_strategy_path, parse_strategy
 from guards.kube.capi.templates import CLONED_FROM_NAME, parse_reference
 from guards.kube.errors import Malformed, NotServed
@@ -128,7 +133,8 @@ class _ClusterReader:
         namespace, name = _namespace_and_name(live_cluster)
         worker_pools = self._list_members(MACHINE_DEPLOYMENT, namespace, name)
         machines = self._list_members(MACHINE, namespace, name)
-        adapter, control_plane = self._find_control_plane(live_cluster)
+        identity, control_plane = self._find_control_plane(live_cluster)
+        adapter, doubt = identity or (None, "")
         if reason := _explain_omission(live_cluster, adapter, control_plane, worker_pools):
             return _unsupported_cluster(namespace, name, reason)
 
@@ -136,6 +142,9 @@ class _ClusterReader:
         templates = [parse_reference(pool, *_WORKER_TEMPLATE_PATH) for pool in worker_pools]
         if adapter is None:  # the control plane is unsupported, so runs supervise only the workers
             return self._describe_workers_only(live_cluster, worker_pools, templates, exempt)
+
+        if doubt := doubt or find_foreign_hook(adapter, collect_annotation_keys(machines)):
+            return _unsupported_cluster(namespace, name, f"its {adapter.kind}: {doubt}; {UNCLEAR_PROVIDER_HINT}")
 
         # The control plane's kind comes first in `machine_kinds`.
         templates.insert(0, parse_reference(control_plane, *adapter.infrastructure_path))
@@ -196,26 +205,14 @@ class _ClusterReader:
                 members.append(member)
         return members
 
-    def _find_control_plane(self, live_cluster: Object) -> tuple[Adapter | None, Object]:
-        """Return the adapter for the Cluster's control plane, and that object.
-
-        The adapter is None for an unsupported kind, and the object is empty if it does not exist.
-        """
+    def _find_control_plane(self, live_cluster: Object) -> tuple[Identity | None, Object]:
         reference = parse_reference(live_cluster, "spec", "controlPlaneRef")
-        adapters = registry.adapters_for_kind(reference.kind)
-        if not adapters:
-            return None, {}
-
-        def list_control_planes(candidate: Adapter) -> tuple[Adapter, list[Object]]:
-            return candidate, self.list_all(candidate.kind)
-
-        # Several providers can share a kind's name. Use the first whose API the management cluster serves.
-        adapter, control_planes = request_first_served(adapters, list_control_planes)
         namespace = get_str(live_cluster, "metadata", "namespace")
-        for control_plane in control_planes:
-            if _namespace_and_name(control_plane) == (namespace, reference.name):
-                return adapter, control_plane
-        return adapter, {}
+
+        def list_in_namespace(kind: Kind) -> list[Object]:
+            return [item for item in self.list_all(kind) if get_str(item, "metadata", "namespace") == namespace]
+
+        return find_control_plane(reference.kind, reference.name, list_in_namespace)
 
     def _machine_kinds(self, templates: list[Reference]) -> tuple[Kind, ...]:
         """Return the distinct machine kinds of the templates, such as MetalMachine for a MetalMachineTemplate."""

@@ -92,6 +92,7 @@ class GapReader:
             kind = self.cluster.discovered(CAPI_GROUP, _MACHINE_POOL)
             pools = self.cluster.list(kind, namespace, cluster_selector, lambda pool: get_str(pool, "metadata", "name"))
             self._machine_pool_names = tuple(pools)
+        evidence = replace(evidence, provider_doubt="".join(pool.provider_doubt for pool in snapshot.pools))
         provider = self._choose_provider(snapshot, evidence)
         return self._with_provider_evidence(evidence, provider, namespace, cluster_selector)
 

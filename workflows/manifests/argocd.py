@@ -47,7 +47,7 @@ if status.observedGeneration ~= obj.metadata.generation then
   return health("Progressing", "the provider has not seen this generation yet")
 end
 local found = {}
-for _, condition in ipairs(status.conditions or {}) do
+for _, condition in ipairs((status.v1beta2Status or status).conditions or {}) do
   found[condition.type] = condition
 end
 local names = {"MachinesSpecUpToDate", "Resized", "EtcdClusterHealthyCondition", "EtcdClusterHealthy", "Ready"}
@@ -64,7 +64,8 @@ return health("Healthy", "by the provider's own account; capi-rollout-orchestrat
 """
 """Lua health check for TalosControlPlanes, which Argo CD lacks.
 
-It is informational, because no later wave waits for it.
+It is informational, because no later wave waits for it. At v1alpha3, a provider that stores a later API version
+reports its conditions in `status.v1beta2Status`.
 """
 
 CONTROL_PLANE_HEALTH = """\

@@ -87,7 +87,7 @@ def pause_pools(
     value = f"{BRAKE_VALUE_PREFIX}{whoami()} {snapshot.server_time:%Y-%m-%d %H:%M} UTC"
     brake = _Brake(cluster, snapshot.cluster.namespace, value, report)
     for pool in pools:
-        brake.pause(pool_kind(pool.kind, pool.provider), pool.name)
+        brake.pause(pool_kind(pool.kind, pool.api_version), pool.name)
 
     for pool in pools:
         if pool.scope is Scope.WORKERS:
@@ -138,7 +138,7 @@ def _machine_sets_until_confirmed(
     A reconcile that began earlier may create another MachineSet until the Paused condition turns True.
     Without `wait`, the MachineSets are listed only once.
     """
-    kind = pool_kind(pool.kind, pool.provider)
+    kind = pool_kind(pool.kind, pool.api_version)
     seen: set[str] = set()
     for _ in range(_CONFIRM_ATTEMPTS):
         deployment = cluster.get(kind, snapshot.cluster.namespace, pool.name)
@@ -174,7 +174,7 @@ def read_pause_annotations(cluster: ManagementCluster, snapshot: Snapshot, pool:
         if machine.paused:
             with suppress(NotFound):
                 objects.append((MACHINE, cluster.get(MACHINE, namespace, machine.name)))
-    kind_of_pool = pool_kind(pool.kind, pool.provider)
+    kind_of_pool = pool_kind(pool.kind, pool.api_version)
     objects.append((kind_of_pool, cluster.get(kind_of_pool, namespace, pool.name)))
 
     pauses = []

@@ -249,7 +249,7 @@ class SiteKeys(ConfigSection):
         """Return the distinct adapters whose control planes the trigger watches in this namespace.
 
         Unlike a Role or a policy, a watch fails without its CRD. So a cluster that names no provider gets only that of
-        TalosControlPlanes, which both Talos providers serve. The backstop starts the runs of any other kind.
+        TalosControlPlanes, at the API version of Sidero Labs' provider. The backstop starts any other runs.
         """
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
 
@@ -263,10 +263,15 @@ class SiteKeys(ConfigSection):
                 accounts[adapter] = (self.names_provider(cluster) and configured) or adapter.gate.service_account
         return accounts
 
+    def gated_account_of(self, cluster: Cluster, adapter: Adapter) -> str | None:
+        """Return the entry of `gated_accounts_of` for the adapter's provider, at whichever API version."""
+        accounts = {gated.provider: account for gated, account in self.gated_accounts_of(cluster).items()}
+        return accounts.get(adapter.provider)
+
     def service_account_of(self, cluster: Cluster) -> str | None:
         """Return the gated ServiceAccount of the provider that a cluster names. None if it is gated another way."""
         adapter = self.adapter_of(cluster)
-        return self.gated_accounts_of(cluster).get(adapter) if adapter else None
+        return self.gated_account_of(cluster, adapter) if adapter else None
 
     @property
     def has_trigger(self) -> bool:

@@ -19,18 +19,18 @@ from typing import NamedTuple
 
 from guards.core.model import ClusterFacts, Machine, MachineFacts, MachineSet, Pool, Snapshot, Topology
 from guards.kube.capi import machine_sets, topology
-from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter, Assessment, ControlPlane, MachineEvent
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.fingerprints import Fingerprints, hash_json
 from guards.kube.capi.health_checks import ParsedHealthCheck, match_health_checks
 from guards.kube.capi.machine_health import MachineHealth
 from guards.kube.capi.machines import ParsedMachine
+from guards.kube.capi.provider import find_provider_doubt
 from guards.kube.capi.rows import ParsedPool
 from guards.kube.capi.templates import describe_revert_values, template_fingerprint
 from guards.kube.fields import Owner
 from guards.parameters import Role, Scope
-from guards.shared.values import Ready, Reference
+from guards.shared.values import Reference
 
 _COPIED_FIELDS = tuple(fact.name for fact in fields(MachineFacts))  # ParsedMachine and Machine both inherit them
 _UNKNOWN_HEALTH = MachineHealth()  # of a Machine that has no conditions
@@ -218,6 +218,7 @@ def _assess_control_plane(objects: ParsedObjects, now: datetime) -> Assessment:
         machines=members,
         now=now,
         failure_domains=objects.cluster.failure_domains,
+        all_failure_domains=objects.cluster.all_failure_domains,
         paused_object_name=paused_object,
         machine_events=objects.machine_events,
         has_configs=objects.talos_config_hashes is not None,
@@ -241,7 +242,7 @@ def _build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects,
         version=state.version,
         spec_parts={
             "template": hash_json([infrastructure.kind_and_group, infrastructure.name]),
-            f"config/{control_plane.api_version}": state.config_hash,
+            f"config/{adapter.version}": state.config_hash,
         },
         rollout_after=state.rollout_after,
         infrastructure_provider=(infrastructure.group, infrastructure.kind),
@@ -249,6 +250,9 @@ def _build_control_plane_pool(control_plane: ParsedPool, objects: ParsedObjects,
         etcd_healthy=state.etcd_healthy,
         cert_rotation_lead_time=state.rotates_before,
         provider=adapter.provider,
+        provider_doubt=find_provider_doubt(control_plane, objects.machines),
+        api_version=adapter.version,
+        backs_off=adapter.backs_off,
         remediating_machine_names=tuple(remediating),
         is_topology_managed=objects.cluster.topology is not None,
         pending_upgrade_message=topology.pending_control_plane_upgrade(objects.cluster.topology, state.version),
@@ -264,18 +268,13 @@ def _is_member_of(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
 
 
 def _is_remediation_requested(machine: ParsedMachine, control_plane: ParsedPool) -> bool:
-    """Return whether a MachineHealthCheck has asked the control plane to replace this Machine."""
-    if not machine.control_plane_machine or not _is_member_of(machine, control_plane):
-        return False
-    health_check = machine.control_plane_machine.condition("HealthCheckSucceeded")
-    remediation = machine.control_plane_machine.condition("OwnerRemediated")
-    return health_check.status is Ready.FALSE and remediation.status is Ready.FALSE
+    member = machine.control_plane_machine
+    return member is not None and _is_member_of(machine, control_plane) and member.is_marked_for_remediation
 
 
 def _adapter_for(row: ParsedPool) -> Adapter:
-    adapter = registry.adapter_for_version(row.kind, row.api_version)
-    assert adapter is not None, "an adapter has read the row"
-    return adapter
+    assert row.adapter is not None, "an adapter has read the row"
+    return row.adapter
 
 
 def _index_worker_owners(objects: ParsedObjects, now: datetime) -> _WorkerOwners:

@@ -27,6 +27,7 @@ def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
     has_control_plane = bool(control_plane.kind or control_plane.name)
     counters_path = (*status_path(version), "controlPlane")
 
+    domains = _failure_domains(cluster, version)
     return ClusterFacts(
         name=require_str(cluster, "metadata", "name"),
         namespace=require_str(cluster, "metadata", "namespace"),
@@ -40,7 +41,8 @@ def parse_cluster(cluster: Object, version: str) -> ClusterFacts:
         ),
         remote_connection_status=connection.status,
         remote_connection_message=flatten_message(connection.message),
-        failure_domains=_control_plane_domains(cluster, version),
+        failure_domains=tuple(name for name, is_marked in domains.items() if is_marked),
+        all_failure_domains=tuple(domains),
         topology=read_topology(cluster, version),
         remote_connection_since=connection.last_transition_at,
         control_plane_replicas=get_int(cluster, *counters_path, "desiredReplicas"),
@@ -60,11 +62,9 @@ def _rollout_annotations(cluster: Object) -> dict[str, str]:
     return {key: value for key, value in annotations.items() if key.startswith(KEY_PREFIX)}
 
 
-def _control_plane_domains(cluster: Object, version: str) -> tuple[str, ...]:
-    """Return the failure domains that may host control-plane machines. v1beta2 has a list, and v1beta1 a map."""
+def _failure_domains(cluster: Object, version: str) -> dict[str, bool]:
+    """Return whether each failure domain is marked for control-plane machines. v1beta2 has a list, v1beta1 a map."""
     path = ("status", "failureDomains")
     if version == "v1beta2":
-        domains = get_list(cluster, *path)
-        return tuple(get_str(domain, "name") for domain in domains if get_bool(domain, "controlPlane"))
-    names = sorted(get_dict(cluster, *path))
-    return tuple(name for name in names if get_bool(cluster, *path, name, "controlPlane"))
+        return {get_str(domain, "name"): get_bool(domain, "controlPlane") for domain in get_list(cluster, *path)}
+    return {name: get_bool(cluster, *path, name, "controlPlane") for name in sorted(get_dict(cluster, *path))}

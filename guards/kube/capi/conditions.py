@@ -18,6 +18,7 @@ from guards.kube.capi.redaction import redact_config
 from guards.kube.fields import get_int, get_list, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.messages.text import printable
+from guards.shared.naming import policy_name
 from guards.shared.values import Ready
 
 _SEVERITY = {Ready.TRUE: 0, Ready.UNKNOWN: 1, Ready.FALSE: 2}
@@ -152,13 +153,14 @@ def scaling_blocked_reason(pool: Object, version: str) -> str:
 
 
 def control_plane_blocked_reason(control_plane: Object) -> str:
-    """Return why a TalosControlPlane cannot create or remove a Machine."""
+    """Return why a TalosControlPlane cannot create or remove a Machine, apart from the gate's own rejection."""
     created = get_condition(control_plane, ("status", "conditions"), "MachinesCreated")
     resized = get_condition(control_plane, ("status", "conditions"), "Resized")
     failure = _creation_failure(created)
     if failure or resized.status is not Ready.FALSE:
         return failure
-    return _without_scaling_summary(resized.message)
+    is_held_by_gate = f"ValidatingAdmissionPolicy '{policy_name('')}" in resized.message
+    return "" if is_held_by_gate else _without_scaling_summary(resized.message)
 
 
 def _creation_failure(created: Condition) -> str:

@@ -1,7 +1,7 @@
 """Read a Cluster's control plane, and the further objects that its provider's adapter needs.
 
-The provider is detected from the API version that is served. It is remembered between polls to save requests, but it
-can be upgraded in the middle of a run.
+The control plane is read at the newest API version that is served, and shows which provider runs it. The version is
+remembered between polls to save requests, but the provider can be upgraded in the middle of a run.
 
 A machine's *origins* are the infrastructure template and the bootstrap config that it was made from. The Talos provider
 replaces a machine if either differs from what the control plane now specifies: for example, if its MetalMachine was
@@ -18,13 +18,12 @@ from guards.kube.access import ANY_LABELS, EVENT, READ_VERBS, Kind, infrastructu
 from guards.kube.capi import rows
 from guards.kube.capi.conditions import MAX_REASON_CHARS, flatten_message
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate, MachineEvent
+from guards.kube.capi.control_planes.adapter import Adapter, MachineEvent
 from guards.kube.capi.control_planes.registry import request_first_served
-from guards.kube.capi.control_planes.talos import why_reconcile_may_end_early
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.listings import ObjectCache, read_api_version
 from guards.kube.capi.machines import ParsedMachine
-from guards.kube.capi.provider import infrastructure_advice, is_configured_kind
+from guards.kube.capi.provider import find_provider_doubt, infrastructure_advice, is_configured_kind
 from guards.kube.capi.rows import parse_infrastructure_machine
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import creation_time, get_str, get_time
@@ -53,18 +52,16 @@ class ControlPlaneReader:
         """
         if not reference:
             return None
-        adapters = registry.adapters_for_kind(reference.kind)
-        if not adapters:
+        kinds = registry.versioned_kinds(reference.kind)
+        if not kinds:
             return None
 
-        def read_with(adapter: Adapter) -> rows.ParsedPool | None:
-            return self.cache.get_or_load(
-                adapter.kind, lambda: self._get_control_plane(adapter, reference.name, parameters)
-            )
+        def read_at(kind: Kind) -> rows.ParsedPool | None:
+            return self.cache.get_or_load(kind, lambda: self._get_control_plane(kind, reference.name, parameters))
 
-        last_used_first = sorted(adapters, key=lambda adapter: adapter is not self.adapter)
-        row = request_first_served(last_used_first, read_with)
-        self.adapter = registry.adapter_for_version(row.kind, row.api_version) if row else None
+        last_used = self.adapter.kind if self.adapter else None
+        row = request_first_served(sorted(kinds, key=lambda kind: kind != last_used), read_at)
+        self.adapter = row.adapter if row else None
         return row
 
     def forget_provider(self) -> None:
@@ -76,38 +73,32 @@ class ControlPlaneReader:
         self.last_generation = control_plane.generation if control_plane else None
 
     def may_be_upgraded(self, control_plane: rows.ParsedPool | None, machines: list[ParsedMachine]) -> bool:
-        """Return whether the control-plane provider may have been upgraded to one that serves a newer API version.
+        """Return whether a Talos provider may have been upgraded to one that serves a newer API version.
 
-        Reads at the old API version do not show the new fields, so two indirect signs are used: the control plane's
-        generation has changed, or a Machine has the newer provider's pre-terminate hook.
+        Reads at the old API version do not show the new fields, so indirect signs are used: the control plane's
+        generation has changed, it has been converted, or it or a Machine has a mark of the other provider.
         """
-        if control_plane is None:
+        if control_plane is None or self.adapter is None or not self.adapter.uses_talos:
             return False
-        preferred = registry.adapters_for_kind(control_plane.kind)[0]
-        if self.adapter is None or self.adapter.provider == preferred.provider:
-            return False
-
-        hook = preferred.gate.hook if isinstance(preferred.gate, DeleteGate) else None
-        has_newer_hook = any(
-            row.control_plane_machine and hook in row.control_plane_machine.annotation_keys for row in machines
+        return bool(
+            self.last_generation not in (None, control_plane.generation)
+            or control_plane.control_plane_state.is_converted
+            or find_provider_doubt(control_plane, machines)
         )
-        has_spec_changed = self.last_generation not in (None, control_plane.generation)
-        return has_newer_hook or has_spec_changed
 
-    def _get_control_plane(self, adapter: Adapter, name: str, parameters: Parameters) -> rows.ParsedPool | None:
+    def _get_control_plane(self, kind: Kind, name: str, parameters: Parameters) -> rows.ParsedPool | None:
         try:
-            control_plane = self.cluster.get(adapter.kind, parameters.cluster_namespace, name)
+            control_plane = self.cluster.get(kind, parameters.cluster_namespace, name)
         except NotFound:
             return None  # the rules report the missing control plane
         except Unauthenticated:  # a subclass of Forbidden, but bad credentials must not be ignored
             raise
         except Forbidden:
-            if is_configured_kind(adapter.kind.name, parameters):
+            if is_configured_kind(kind.name, parameters):
                 raise
             return None  # the Role was exported for another provider, which the snapshot reports
-        version = read_api_version(control_plane, registry.KINDS[adapter.kind.name])
-        parse = partial(rows.parse_control_plane, control_plane, version)
-        return self.cache.parse_if_changed(adapter.kind, control_plane, parse)
+        read_api_version(control_plane, registry.KINDS[kind.name])
+        return self.cache.parse_if_changed(kind, control_plane, partial(rows.parse_control_plane, control_plane))
 
 
 def read_machine_events(
@@ -285,7 +276,7 @@ def read_origins(
 
 
 def why_conditions_may_be_stale(
-    cache: ObjectCache, control_plane: rows.ParsedPool, cluster_uid: str
+    cache: ObjectCache, adapter: Adapter, control_plane: rows.ParsedPool, cluster_uid: str
 ) -> tuple[str, ...]:
     """Read the control plane's infrastructure template, and return the doubt that it casts on the provider, if any."""
     reference = control_plane.control_plane_state.infrastructure
@@ -299,7 +290,7 @@ def why_conditions_may_be_stale(
         return (f"{reference} cannot be read ({error}): next: {INSTALL_HINT}",)
     except NotFound, NotServed:
         pass
-    problem = why_reconcile_may_end_early(template, cluster_uid)
+    problem = adapter.why_reconcile_may_end_early(template, cluster_uid)
     return (f"{reference} {problem}",) if problem else ()
 
 

@@ -43,6 +43,6 @@ def recheck_before_remediation(
 
 
 def _get_pool(cluster: ManagementCluster, namespace: str, pool: Pool) -> Object:
-    if adapters := registry.adapters_for_kind(pool.kind):
-        return request_first_served(adapters, lambda adapter: cluster.get(adapter.kind, namespace, pool.name))
+    if kinds := registry.versioned_kinds(pool.kind):
+        return request_first_served(kinds, lambda kind: cluster.get(kind, namespace, pool.name))
     return cluster.get(MACHINE_DEPLOYMENT, namespace, pool.name)

@@ -187,7 +187,7 @@ class Observer:
                 self._infrastructure_reader, adapter, control_plane, members, reads_configs=self.reads_configs
             )
             if origins.config_hashes is None and not origins.unknown_reasons:
-                doubts = why_conditions_may_be_stale(self._cache, control_plane, cluster_facts.uid)
+                doubts = why_conditions_may_be_stale(self._cache, adapter, control_plane, cluster_facts.uid)
                 origins = replace(origins, unknown_reasons=doubts)
 
         machine_sets: list[rows.ParsedPool] = []

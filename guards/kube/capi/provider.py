@@ -1,10 +1,14 @@
 """Check, without I/O, that the Cluster's control plane matches `controlPlaneProvider`, and advise on the config."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from guards.core.model import Pool, Snapshot
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.identity import UNCLEAR_PROVIDER_HINT, find_foreign_hook
+from guards.kube.capi.machines import ParsedMachine
+from guards.kube.capi.rows import ParsedPool
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.values import Reference
@@ -13,6 +17,15 @@ from guards.shared.values import Reference
 def is_configured_kind(kind: str, parameters: Parameters) -> bool:
     """Return whether this control-plane kind belongs to the configured provider, so the steps' Role may read it."""
     return any(adapter.kind.name == kind for adapter in registry.covered_adapters(parameters.control_plane_provider))
+
+
+def find_provider_doubt(control_plane: ParsedPool, machines: Iterable[ParsedMachine]) -> str:
+    """Return why it is unclear which provider runs the control plane, or ""."""
+    if control_plane.provider_doubt or control_plane.adapter is None:
+        return control_plane.provider_doubt
+    members = filter(None, (machine.control_plane_machine for machine in machines))
+    keys = {member.name: member.annotation_keys for member in members if not member.deleting}
+    return find_foreign_hook(control_plane.adapter, keys)
 
 
 def with_detected_provider(parameters: Parameters, snapshot: Snapshot) -> Parameters:
@@ -71,8 +84,8 @@ def _mark_unsupported(snapshot: Snapshot, kind: str, parameters: Parameters) -> 
 
 def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parameters: Parameters) -> str:
     """Return a message if the control plane at `reference` is not of the configured provider, or else ""."""
-    providers = [pool.provider for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE)]
-    if not providers:  # the control plane was not read, so any provider of its kind is possible
+    providers = [pool.provider for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE) if not pool.provider_doubt]
+    if not providers:  # the control plane was not read, or is unclear, so any provider of its kind is possible
         providers = [adapter.provider for adapter in registry.adapters_for_kind(reference.kind)]
     if parameters.control_plane_provider in (*providers, registry.ANY_PROVIDER):
         return ""
@@ -91,6 +104,8 @@ def _why_ungated(pool: Pool, mismatch: str, parameters: Parameters) -> str:
         return ""
     if mismatch:
         return mismatch
+    if pool.provider_doubt:
+        return f"{pool.provider_doubt}; {UNCLEAR_PROVIDER_HINT}"
     adapter = registry.adapter_for_provider(pool.provider)
     if adapter is None or adapter.gate is None:
         return "its provider cannot be gated; set enforce: false for this cluster"

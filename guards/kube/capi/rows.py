@@ -10,17 +10,15 @@ from datetime import datetime, timedelta
 
 from guards.core.model import Strategy
 from guards.kube.capi.conditions import CONDITIONS_PATH, rolling_out_since, scaling_blocked_reason
-from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import ControlPlaneState
+from guards.kube.capi.control_planes.adapter import Adapter, ControlPlaneState
+from guards.kube.capi.control_planes.identity import identify
 from guards.kube.capi.fingerprints import Fingerprints, talos_fingerprints
 from guards.kube.capi.templates import MachineTemplate, parse_machine_template, read_source_template
 from guards.kube.capi.topology import topology_name
 from guards.kube.capi.updates import read_source_machine_set_names
-from guards.kube.errors import Malformed
 from guards.kube.fields import (
     Owner,
     creation_time,
-    describe_object,
     get_annotation,
     get_bool,
     get_dict,
@@ -80,7 +78,8 @@ class ParsedPool:
     topology_name: str = ""  # only for a MachineDeployment: its entry in the Cluster's topology
     control_plane_state: ControlPlaneState = _NO_STATE  # only for a control plane, as parsed by its adapter
     rolling_out_since: datetime | None = None  # only for a control plane
-    api_version: str = ""  # only for a control plane; with `kind`, it determines the adapter
+    adapter: Adapter | None = None  # only for a control plane
+    provider_doubt: str = ""  # only for a control plane: why it may belong to another provider than the adapter's
 
 
 def parse_deployment(deployment: Object, version: str) -> ParsedPool:
@@ -117,11 +116,9 @@ def parse_machine_set(machine_set: Object, version: str) -> ParsedPool:
     )
 
 
-def parse_control_plane(control_plane: Object, version: str) -> ParsedPool:
-    """Parse a control plane with the adapter for its kind and API version."""
-    adapter = registry.adapter_for_version(require_str(control_plane, "kind"), version)
-    if adapter is None:
-        raise Malformed(f"{describe_object(control_plane)}: no adapter reads this kind at {version}")
+def parse_control_plane(control_plane: Object) -> ParsedPool:
+    """Parse a control plane with the adapter for its provider and API version."""
+    adapter, doubt = identify(control_plane)
     row = _parse_common_fields(control_plane, parse_strategy(control_plane, *adapter.strategy_path))
     state = adapter.read(control_plane)
     return replace(
@@ -130,7 +127,8 @@ def parse_control_plane(control_plane: Object, version: str) -> ParsedPool:
         blocked_reason=state.blocked_reason,
         control_plane_state=state,
         rolling_out_since=rolling_out_since(control_plane),
-        api_version=version,
+        adapter=adapter,
+        provider_doubt=doubt,
     )
 
 

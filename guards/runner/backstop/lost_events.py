@@ -78,14 +78,14 @@ class LostEventCheck:
 
     def _check_kind(self, namespace: str, kind: str) -> Iterator[BackstopReport]:
         """Raises NotServed."""
-        adapters = registry.adapters_for_kind(kind)
-        if not adapters:
+        kinds = registry.versioned_kinds(kind)
+        if not kinds:
             problem = registry.unsupported_kind_message(kind)
             yield BackstopReport(f"{problem}; next: {INSTALL_HINT}", Exit.CONTRACT)
             return
         try:
             generations = request_first_served(
-                adapters, lambda adapter: self.api.list(adapter.kind, namespace, ANY_LABELS, read_generation)
+                kinds, lambda versioned: self.api.list(versioned, namespace, ANY_LABELS, read_generation)
             )
         except NotServed:
             raise

@@ -16,7 +16,10 @@ from enum import Enum, auto
 from guards.shared.naming import UPDATE_IN_PROGRESS
 from guards.simulator.admission import ETCD_HOOK, ETCD_LEAVING_ANNOTATION
 from guards.simulator.controllers.control_plane import (
+    COMMUNITY_FINALIZER,
     PROVIDER_RETRY_SECONDS,
+    SIDEROLABS_FINALIZER,
+    add_finalizer,
     add_pre_terminate_hooks,
     adopt_template,
     find_outdated,
@@ -44,6 +47,7 @@ def reconcile_community(world: ClusterState, pool: PoolRecord) -> None:
     if world.is_paused(pool) or world.is_provider_down:
         return
 
+    add_finalizer(world, pool, COMMUNITY_FINALIZER, replacing=SIDEROLABS_FINALIZER)
     machines = world.machines(pool)
     add_pre_terminate_hooks(world, machines, ETCD_HOOK)
     _handle_pre_terminate_hook(world, machines)

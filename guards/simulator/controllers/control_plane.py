@@ -5,22 +5,38 @@ The status is that of a TalosControlPlane, of which a KubeadmControlPlane has so
 
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
-from guards.simulator.conditions import ETCD_MEMBER_HEALTHY, STATIC_POD_CONDITIONS, WAITING_FOR_HOOK
+from guards.simulator.conditions import (
+    ETCD_MEMBER_HEALTHY,
+    STATIC_POD_CONDITIONS,
+    WAITING_FOR_HOOK,
+    ConditionValue,
+    apply_transitions,
+)
 from guards.simulator.controllers.back_off import back_off
+from guards.simulator.controllers.machine_status import has_lost_contact, update_machine_status
 from guards.simulator.records import MachineRecord, PoolRecord
 from guards.simulator.state import ClusterState
 
 PROVIDER_RETRY_SECONDS = 5.0
 """Until the provider retries a rejected write. The real one took 1 to 6 seconds, however long it had been rejected."""
+SIDEROLABS_FINALIZER = "talos.controlplane.cluster.x-k8s.io"
+COMMUNITY_FINALIZER = f"{SIDEROLABS_FINALIZER}/finalizer"
+
+
+def add_finalizer(world: ClusterState, pool: PoolRecord, finalizer: str, *, replacing: str = "") -> None:
+    """Put a Talos provider's finalizer on the control plane, as it does before anything else."""
+    finalizers = tuple(dict.fromkeys(each for each in (*pool.finalizers, finalizer) if each != replacing))
+    if finalizers != pool.finalizers:
+        pool.finalizers = finalizers
+        world.touch(pool)
 
 
 def adopt_template(world: ClusterState, pool: PoolRecord) -> bool:
-    """Make the Cluster the owner of the infrastructure template, as a Talos provider does first in each reconcile.
+    """Own the infrastructure template, as a Talos provider does first in each reconcile.
 
     Return False if it is missing. The reconcile then ends: it reports the generation, and keeps its conditions.
     """
-    template = world.find("MetalMachineTemplate", pool.template.infrastructure)
-    if template is None:
+    if not own_template(world, pool):
         if pool.observed_generation != pool.generation:
             pool.observed_generation = pool.generation
             world.touch(pool)
@@ -28,10 +44,38 @@ def adopt_template(world: ClusterState, pool: PoolRecord) -> bool:
         return False
 
     pool.failed_reconcile_count = 0
-    if template.owner is None:
+    return True
+
+
+def own_template(world: ClusterState, pool: PoolRecord) -> bool:
+    """Make the Cluster the owner of the infrastructure template. Return whether that exists."""
+    template = world.find("MetalMachineTemplate", pool.template.infrastructure)
+    if template and template.owner is None:
         template.owner = world.cluster
         world.touch(template)
-    return True
+    return template is not None
+
+
+def watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
+    """Return what triggers a reconcile when it changes. Pods and the RolloutPermit do not (SetupWithManager)."""
+    return {
+        "generation": pool.generation,
+        "annotations": dict(pool.annotations),
+        "machine_versions": [machine.resource_version for machine in world.machines(pool)],
+        "workload_reachable": world.workload_reachable,
+        "has_lost_contact": has_lost_contact(world),
+    }
+
+
+def write_machine_conditions(world: ClusterState, machine: MachineRecord, values: dict[str, ConditionValue]) -> None:
+    """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
+    conditions = machine.conditions | apply_transitions(machine.conditions, values, world.wall_clock())
+    if conditions != machine.conditions:
+        machine.conditions = conditions
+        world.touch(machine)
+        world.schedule_reconcile(machine.pool)
+        # `plan.notice` is the Machine controller's delay in reacting to a change.
+        world.engine.after(machine.plan.notice, lambda: update_machine_status(world, machine))
 
 
 def find_outdated(pool: PoolRecord, machines: list[MachineRecord]) -> list[MachineRecord]:

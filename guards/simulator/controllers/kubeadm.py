@@ -32,6 +32,8 @@ from guards.simulator.controllers.control_plane import (
     max_surge_of,
     remove_leftover_members,
     select_for_deletion,
+    watched_state,
+    write_machine_conditions,
 )
 from guards.simulator.controllers.lifecycle import create_machine, delete_machine, provision
 from guards.simulator.controllers.machine_sets import replica_counters
@@ -41,7 +43,6 @@ from guards.simulator.controllers.machine_status import (
     describe_awaited_node,
     has_lost_contact,
     up_to_date_condition,
-    update_machine_status,
 )
 from guards.simulator.etcd import quorum_size
 from guards.simulator.records import MachineRecord, PoolRecord
@@ -74,7 +75,7 @@ def reconcile_kubeadm(world: ClusterState, pool: PoolRecord) -> None:
         pool.watched_state = None  # so that resuming the pool ends its back-off
         return
     now = world.engine.elapsed_seconds
-    watched = _watched_state(world, pool)
+    watched = watched_state(world, pool)
     if watched == pool.watched_state and now < pool.retry_at_second:
         return  # still backing off, and nothing has changed
     if now < pool.rate_limited_until_second:
@@ -104,17 +105,6 @@ def _schedule_next_reconcile(world: ClusterState, pool: PoolRecord, result: Reco
         world.requeue(pool, result.requeue_after_seconds)
     elif pool.conditions[_COMPONENTS_HEALTHY].status == "False":
         world.requeue(pool, _UNHEALTHY_RETRY_SECONDS)
-
-
-def _watched_state(world: ClusterState, pool: PoolRecord) -> dict[str, object]:
-    """Return what triggers a reconcile when it changes. Pods and the RolloutPermit do not (SetupWithManager)."""
-    return {
-        "generation": pool.generation,
-        "annotations": dict(pool.annotations),
-        "machine_versions": [machine.resource_version for machine in world.machines(pool)],
-        "workload_reachable": world.workload_reachable,
-        "has_lost_contact": has_lost_contact(world),
-    }
 
 
 def _take_next_step(world: ClusterState, pool: PoolRecord, machines: list[MachineRecord]) -> ReconcileResult:
@@ -283,7 +273,7 @@ def _inspect_machines(world: ClusterState, pool: PoolRecord, machines: list[Mach
     for machine in machines:
         if machine.conditions:  # the Machine controller writes the first status
             values = {"UpToDate": up_to_date_condition(machine)} | _health_conditions(world, machine)
-            _write_machine_conditions(world, machine, values)
+            write_machine_conditions(world, machine, values)
 
     if world.workload_reachable:
         member_errors = _members_without_machine(world, machines)
@@ -304,17 +294,6 @@ def _set_conditions(world: ClusterState, pool: PoolRecord, values: dict[str, Con
         pool.conditions = conditions
         pool.condition_generations = generations
         world.touch(pool)
-
-
-def _write_machine_conditions(world: ClusterState, machine: MachineRecord, values: dict[str, ConditionValue]) -> None:
-    """Write conditions of a Machine. Its Ready condition follows later, because another controller computes it."""
-    conditions = machine.conditions | apply_transitions(machine.conditions, values, world.wall_clock())
-    if conditions != machine.conditions:
-        machine.conditions = conditions
-        world.touch(machine)
-        world.schedule_reconcile(machine.pool)
-        # `plan.notice` is the Machine controller's delay in reacting to a change.
-        world.engine.after(machine.plan.notice, lambda: update_machine_status(world, machine))
 
 
 def _conditions_while_unreachable(world: ClusterState, condition_types: tuple[str, ...]) -> dict[str, ConditionValue]:

@@ -164,8 +164,8 @@ def machine_conditions(machine: MachineRecord, now: datetime, node: NodeConditio
             if type_ in machine.conditions:
                 values[type_] = value_of(machine.conditions[type_])
     else:
-        # The Machine controller leaves alone what a KubeadmControlPlane has written.
-        for type_ in ("UpToDate", *readiness_gates(machine)):
+        # The Machine controller leaves alone what the control plane and a MachineHealthCheck have written.
+        for type_ in ("UpToDate", "HealthCheckSucceeded", "OwnerRemediated", *readiness_gates(machine)):
             if type_ in machine.conditions:
                 values[type_] = value_of(machine.conditions[type_])
     values["Ready"] = _ready_condition(machine, values, now)

@@ -10,6 +10,8 @@ Source: cluster-api-control-plane-provider-talos v0.5.12, controllers/{upgrade,s
 from guards.simulator.admission import ETCD_LEAVING_ANNOTATION
 from guards.simulator.controllers.control_plane import (
     PROVIDER_RETRY_SECONDS,
+    SIDEROLABS_FINALIZER,
+    add_finalizer,
     adopt_template,
     find_outdated,
     is_etcd_healthy,
@@ -25,7 +27,10 @@ from guards.simulator.state import ClusterState
 
 def reconcile_control_plane(world: ClusterState, pool: PoolRecord) -> None:
     """Reconcile a TalosControlPlane once: write its status, then create or delete at most one machine."""
-    if world.is_paused(pool) or not adopt_template(world, pool):
+    if world.is_paused(pool):
+        return
+    add_finalizer(world, pool, SIDEROLABS_FINALIZER)
+    if not adopt_template(world, pool):
         return
 
     machines = world.machines(pool)

@@ -84,6 +84,8 @@ def _metadata(record: ObjectRecord, capi: str, namespace: str) -> Object:
         metadata["managedFields"] = [{"manager": "git", "time": changed_at, "fieldsV1": {"f:spec": {}}}]
     if record.kind in _FINALIZERS:
         metadata["finalizers"] = [_FINALIZERS[record.kind]]
+    elif isinstance(record, PoolRecord) and record.finalizers:
+        metadata["finalizers"] = list(record.finalizers)
     if record.deleted is not None:
         metadata["deletionTimestamp"] = format_timestamp(record.deleted)
         metadata["deletionGracePeriodSeconds"] = 0

@@ -32,7 +32,7 @@ data:
       end
     end
     local conditions = {}
-    for _, condition in ipairs((status.v1beta2 or {}).conditions or status.conditions or {}) do
+    for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status
     end
     local hint = hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]
@@ -60,7 +60,7 @@ data:
         return health("Progressing", "the provider has not seen this generation yet")
       end
       local found = {}
-      for _, condition in ipairs(status.conditions or {}) do
+      for _, condition in ipairs((status.v1beta2Status or status).conditions or {}) do
         found[condition.type] = condition
       end
       local names = {"MachinesSpecUpToDate", "Resized", "EtcdClusterHealthyCondition", "EtcdClusterHealthy", "Ready"}
@@ -83,7 +83,7 @@ data:
       end
     end
     local conditions = {}
-    for _, condition in ipairs((status.v1beta2 or {}).conditions or status.conditions or {}) do
+    for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status
     end
     local hint = hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]
@@ -134,7 +134,7 @@ data:
       end
     end
     local conditions = {}
-    for _, condition in ipairs((status.v1beta2 or {}).conditions or status.conditions or {}) do
+    for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status
     end
     local hint = hints[(obj.metadata.namespace or "") .. "/" .. (cluster or "")]

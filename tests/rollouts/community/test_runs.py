@@ -127,7 +127,7 @@ def test_watch_mode_run_succeeds_if_the_control_plane_provider_is_upgraded_durin
 def test_run_times_out_if_only_one_of_the_two_talos_providers_was_upgraded_to_the_community_version() -> None:
     cluster = Cluster(enforce=False)
     cluster.upgrade_provider()
-    cluster.talos_kinds_at_v1beta1 = {"TalosControlPlane"}
+    cluster.talos_versions["TalosConfig"] = ("v1alpha3",)
     assert cluster.run(enforce="false").exit == 4
 
 

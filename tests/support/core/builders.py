@@ -104,6 +104,7 @@ def pool(scope: Scope = CP, **changes: object) -> Pool:
         unknown_state_reasons=(),
         min_ready_duration=timedelta(0),
         has_readiness_requirements=False,
+        backs_off=changes.get("provider") != "talos",
     )
     return replace(base, **changes)  # type: ignore[arg-type]
 

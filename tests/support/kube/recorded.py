@@ -39,7 +39,7 @@ def read(lab: str, moment: str, plural: str, version: str) -> list[Any]:
 def make_poll(lab: str, moment: str, version: str = "v1beta2") -> Snapshot:
     """Return the Snapshot that a poll would have produced at this recorded moment."""
     (cluster,) = read(lab, moment, "clusters", version)
-    planes = [rows.parse_control_plane(item, "v1alpha3") for item in seen(lab, moment, CONTROL_PLANES)]
+    planes = [rows.parse_control_plane(item) for item in seen(lab, moment, CONTROL_PLANES)]
     found = ParsedObjects(
         cluster=cluster,
         control_plane=planes[0] if planes else None,

@@ -132,8 +132,8 @@ class Management:
         if found is None:
             return 200, self._discovery(*path.removeprefix("/apis/").split("/"))
         kind = next(kind for kind in (*KINDS, KUBEADM_CONTROL_PLANE) if kind.plural == found["plural"])
-        if kind.name in self.simulation.talos_kinds_at_v1beta1 and "/v1beta1/" in path:
-            kind = replace(kind, versions=("v1beta1",))
+        if kind.name in TALOS_KINDS:
+            kind = replace(kind, versions=(path.split("/")[3],))
         if urlsplit(path).path.endswith("/status"):
             return 200, self.simulation.update_status(kind, found["namespace"], body, dry_run="dryRun=" in path)
         return self._object(method, kind, found["namespace"], found["name"] or "", parse_qs(urlsplit(path).query), body)
@@ -172,12 +172,10 @@ class Management:
         if version:
             listed = [{"name": kind.plural, "kind": kind.name} for kind in self._kinds if kind.group == group]
             return {"apiVersion": "v1", "kind": "APIResourceList", "resources": listed}
-        versions = {self.simulation.served_version(kind) for kind in self._kinds if kind.group == group}
-        versions |= {
-            "v1beta1"
-            for kind in self._kinds
-            if kind.group == group and kind.name in self.simulation.talos_kinds_at_v1beta1
-        }
+        versions = set()
+        for kind in self._kinds:
+            if kind.group == group:
+                versions.update(self.simulation.talos_versions.get(kind.name) or [self.simulation.served_version(kind)])
         return {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": version} for version in versions]}
 
 

@@ -47,7 +47,7 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
 
 def _check_policy_account(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> Iterator[ResultRow]:
     """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
-    account = facts.site.gated_accounts_of(cluster).get(adapter)
+    account = facts.site.gated_account_of(cluster, adapter)
     policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
     if not account or not policy:
         return
@@ -103,11 +103,13 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
     This always examines the policy that `export` would write. If `applied` is true, it also examines the policy that is
     installed in the cluster.
     """
-    adapter = facts.live_adapter_of(cluster)
+    adapter, doubt = facts.identity_of(cluster) or (None, "")
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
     pool = _control_plane_pool(live_cluster or {}, adapter)
     evidence = GateEvidence(
-        configured_providers=(facts.site.covered_provider_of(cluster),), exempt_pool_keys=cluster.exempt.keys
+        configured_providers=(facts.site.covered_provider_of(cluster),),
+        exempt_pool_keys=cluster.exempt.keys,
+        provider_doubt=doubt,
     )
     if live_cluster is None:
         return find_gap(pool, replace(evidence, inactive_reason="the Cluster does not exist"))
@@ -149,7 +151,7 @@ def _add_provider_evidence(
         annotation_keys_by_machine=collect_annotation_keys(machines),
         controllers=_find_controllers(facts, cluster, adapter),
     )
-    account = facts.site.gated_accounts_of(cluster).get(adapter)
+    account = facts.site.gated_account_of(cluster, adapter)
     if not account or not isinstance(adapter.gate, DeleteGate):
         return evidence
 

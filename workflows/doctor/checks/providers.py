@@ -10,6 +10,7 @@ from guards.judge.talos import releases
 from guards.judge.talos.releases import PROVIDER_IMAGE
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes import registry
+from guards.kube.capi.control_planes.identity import UNCLEAR_PROVIDER_HINT
 from guards.kube.capi.control_planes.talos import TalosAdapter
 from guards.kube.errors import NotServed
 from guards.kube.fields import get_label, get_str
@@ -64,7 +65,7 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
     configured = facts.site.covered_provider_of(cluster)
     kind = get_str(live_cluster, "spec", "controlPlaneRef", "kind")
     name = get_str(live_cluster, "spec", "controlPlaneRef", "name")
-    adapter = facts.live_adapter_of(cluster)
+    adapter, doubt = facts.identity_of(cluster) or (None, "")
     live_provider = adapter.provider if adapter else registry.OTHER_PROVIDER
     fix = f"set controlPlaneProvider: {live_provider} {APPLY_HINT}"
 
@@ -77,13 +78,14 @@ def _check_control_plane(facts: DoctorFacts, cluster: Cluster, live_cluster: Obj
         submit = f"capi-rollout submit --cluster {cluster_name} --scope workers"
         return warning_row(f"{cluster_name}: {problem}; only its workers are rolled out", submit)
 
-    if configured not in (live_provider, registry.ANY_PROVIDER):
-        return failure_row(f"Cluster {cluster_name}: {kind} {name}, but controlPlaneProvider is {configured}", fix)
-
     control_planes = facts.list_objects(adapter.kind, cluster.namespace)
     matches = [candidate for candidate in control_planes if get_str(candidate, "metadata", "name") == name]
     if not matches:
         return failure_row(f"Cluster {cluster_name} has no {kind} {name}")
+    if doubt:
+        return failure_row(f"Cluster {cluster_name}: {kind} {name}: {doubt}", UNCLEAR_PROVIDER_HINT)
+    if configured not in (live_provider, registry.ANY_PROVIDER):
+        return failure_row(f"Cluster {cluster_name}: {kind} {name}, but controlPlaneProvider is {configured}", fix)
     # Some kinds of control plane name their Cluster in a label. The others use an owner reference.
     if adapter.labelled and get_label(matches[0], CLUSTER_LABEL) != cluster.name:
         return failure_row(f"Cluster {cluster_name} has no {kind} with the label {CLUSTER_LABEL}")

@@ -6,11 +6,12 @@ look for it.
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 
 from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, decide_start
 from guards.kube.access import LEASE, WORKFLOW, Kind
 from guards.kube.capi.control_planes.adapter import Adapter
-from guards.kube.errors import KubeError, Malformed
+from guards.kube.errors import KubeError, Malformed, NotServed
 from guards.kube.fields import get_label, get_list, get_str, get_time
 from guards.kube.lease.annotations import parse_request_record
 from guards.kube.ports import Object
@@ -145,7 +146,13 @@ def _report_unwatched(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 
 def _is_watched(facts: DoctorFacts, adapter: Adapter, namespace: str) -> bool:
-    return any(watched.kind.name == adapter.kind.name for watched in facts.site.watched_adapters_in(namespace))
+    """Return whether the trigger watches the adapter's kind, at an API version that its provider still serves."""
+    for watched in facts.site.watched_adapters_in(namespace):
+        if watched.kind.name == adapter.kind.name:
+            with suppress(NotServed):
+                facts.list_objects(watched.kind, namespace)
+                return True
+    return False
 
 
 def _control_planes(facts: DoctorFacts, namespace: str) -> Iterator[Object]:

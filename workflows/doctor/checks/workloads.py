@@ -9,6 +9,7 @@ lists the other volumes as questions, each with the config lines that would answ
 
 from collections.abc import Iterator
 
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.talos import TALOS
 from workflows.connect.volumes import VolumeSurvey, local_claims_note
 from workflows.doctor.facts import DoctorFacts
@@ -21,7 +22,7 @@ _ENABLE_WORKLOADS_ADVICE = "set preconditions.workloads: true in rollout.yaml,\n
 
 def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
     """Yield a row for each cluster whose control plane has Sidero Labs' Talos provider."""
-    clusters = [cluster for cluster in facts.site.clusters if facts.adapter_of(cluster) is TALOS]
+    clusters = [cluster for cluster in facts.site.clusters if _skips_drain(facts.adapter_of(cluster))]
     if not clusters:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
     for cluster in clusters:
@@ -70,3 +71,7 @@ def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
     is_empty = survey == VolumeSurvey()
     if is_empty:
         yield good(f"{cluster}: every bound volume is accounted for")
+
+
+def _skips_drain(adapter: Adapter | None) -> bool:
+    return adapter is not None and adapter.provider == TALOS.provider

@@ -50,7 +50,7 @@ for _, owner in ipairs(obj.metadata.ownerReferences or {{}}) do
   end
 end
 local conditions = {{}}
-for _, condition in ipairs((status.v1beta2 or {{}}).conditions or status.conditions or {{}}) do
+for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {{}}).conditions or status.conditions or {{}}) do
   conditions[condition.type] = condition.status
 end
 local hint = %(hint)s

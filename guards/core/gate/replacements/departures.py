@@ -15,6 +15,7 @@ is the `permitted_departure` of that version.
 
 from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
 from guards.core.gate.machines.roster import pool_key_of
+from guards.core.gate.machines.tracking import without_withdrawn_removal
 from guards.core.gate.replacements.hooks import (
     configured_hooks,
     find_before_machine_run,
@@ -36,7 +37,7 @@ def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:
 
     for previous in gate_of(poll.snapshot).records.replacements:
         if previous.name == record.name:
-            return _advance_departures(poll, record, previous)
+            return _advance_departures(poll, record, without_withdrawn_removal(poll, previous))
     return _with_first_departure(poll, record)
 
 

@@ -33,17 +33,9 @@ core controller manages.
 """
 
 
-def uses_back_off(pool: Pool) -> bool:
-    """Return whether the pool's controller waits longer and longer between retries while the gate rejects its writes.
-
-    The Talos control-plane provider does not: it retries every 10 s.
-    """
-    return not (pool.scope is Scope.CONTROL_PLANE and pool.provider == "talos")
-
-
 def expected_back_off(poll: Poll, pool: Pool) -> timedelta:
     """Return the expected delay before a controller that is backing off uses a newly granted permit."""
-    if not uses_back_off(pool):
+    if not pool.backs_off:
         return timedelta(0)
     sync_period = _sync_period(poll, pool) or DEFAULT_SYNC_PERIOD
     return min(sync_period, MAX_BACK_OFF)

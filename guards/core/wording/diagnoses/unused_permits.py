@@ -31,7 +31,7 @@ from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.core.wording.diagnoses.back_off import MAX_BACK_OFF, max_retry_delay, uses_back_off
+from guards.core.wording.diagnoses.back_off import MAX_BACK_OFF, max_retry_delay
 from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -198,7 +198,7 @@ def _tentative_remedies(poll: Poll, unused: _UnusedPermit, machine: Machine) -> 
         return []
 
     # If failure domains are tied, the provider may try to remove the wrong Machine. The annotation decides.
-    picks_by_domain = uses_back_off(pool) and len(poll.snapshot.cluster.failure_domains) > 1
+    picks_by_domain = pool.backs_off and len(poll.snapshot.cluster.failure_domains) > 1
     if picks_by_domain and not is_gate_open(poll.snapshot, pool):
         text = f"if the provider prefers another failure domain, make {machine.name} go first"
         return [marking_remedy(poll, [machine], text, [commands.mark_for_deletion(poll, machine.name)])]
@@ -213,7 +213,7 @@ def _was_rejected(pool: Pool) -> bool:
     """
     if pool.scope is Scope.CONTROL_PLANE:
         are_outdated_machines_known = not pool.unknown_state_reasons
-        return uses_back_off(pool) and are_outdated_machines_known
+        return pool.backs_off and are_outdated_machines_known
     return any(not machine_set.is_outdated for machine_set in pool.machine_sets)
 
 

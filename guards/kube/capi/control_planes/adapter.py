@@ -15,7 +15,7 @@ from guards.kube.capi.conditions import MISSING_CONDITION, Condition
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.templates import INFRASTRUCTURE, VERSION, ReplacingField
 from guards.kube.ports import Object
-from guards.shared.values import MachineDeletion, Reference
+from guards.shared.values import MachineDeletion, Ready, Reference
 from guards.shared.versions import Version
 
 Path = tuple[str, ...]  # the keys that lead to a field, such as `("spec", "version")`
@@ -62,6 +62,7 @@ class ControlPlaneState:
     rollout_after: datetime | None = None
     stale_reason: str = ""  # why the conditions may not reflect the current spec yet
     rolling_out: bool = False  # the provider reports machines that are not up to date
+    is_converted: bool = False  # the object shows that the provider stores it at a newer API version
     external_etcd: bool = False
     rotates_before: timedelta = timedelta(0)  # how long before its certificates expire a machine is replaced, or 0
 
@@ -88,6 +89,11 @@ class ControlPlaneMachine:
         """Return the condition of this type. A missing one has the status Unknown."""
         return self.conditions.get(condition_type, MISSING_CONDITION)
 
+    @property
+    def is_marked_for_remediation(self) -> bool:
+        """Whether a MachineHealthCheck has asked the control plane to replace this Machine."""
+        return all(self.condition(name).status is Ready.FALSE for name in ("HealthCheckSucceeded", "OwnerRemediated"))
+
 
 @dataclass(frozen=True, slots=True)
 class MachineEvent:
@@ -105,7 +111,8 @@ class ControlPlane:
     state: ControlPlaneState
     machines: Sequence[ControlPlaneMachine]
     now: datetime  # on the API server's clock
-    failure_domains: Sequence[str] = ()
+    failure_domains: Sequence[str] = ()  # those that are marked for the control plane
+    all_failure_domains: Sequence[str] = ()
     paused_object_name: str = ""  # `Kind name` of the control plane or its Cluster, if either is paused
     machine_events: Mapping[str, MachineEvent] | None = None
     """By Machine name, the Event that `Adapter.explaining_event` selects. None if Events cannot be read."""
@@ -128,9 +135,10 @@ class Assessment:
 
 @dataclass(frozen=True, kw_only=True)
 class Adapter(ABC):
-    """The base class of adapters, each of which reads one control-plane kind at one API version."""
+    """The base class of adapters, each of which reads one provider's control plane at one API version."""
 
     provider: str  # its `controlPlaneProvider` in rollout.yaml; several API versions may share one
+    finalizer: str = ""  # that the provider puts on a control plane; needed only if providers share the kind
     kind: Kind  # of the control plane, with exactly one API version
     bootstrap: Kind  # of a Machine's bootstrap configuration, such as TalosConfig
     bootstrap_template: Kind
@@ -152,6 +160,7 @@ class Adapter(ABC):
     gate: AnnotationGate | DeleteGate | None  # how the admission policy stops a removal; None if it cannot
     remediable: bool  # whether a run may reboot or delete stuck machines, which needs the Talos API
     remediates_itself: bool = False  # it deletes Machines that fail a MachineHealthCheck, which the gate admits
+    backs_off: bool = True  # it waits longer and longer between retries while the gate rejects its write
     event: str  # the prefix of the names under which the EventSource publishes changes to this kind
     labelled: bool = True  # the Sensor reads the Cluster's name from the cluster-name label, not the owner reference
 
@@ -195,6 +204,10 @@ class Adapter(ABC):
 
     def explaining_event(self, machine: ControlPlaneMachine) -> str:
         """Return the `reason` of the Event that `assess` needs to explain this Machine's state, or ""."""
+        return ""
+
+    def why_reconcile_may_end_early(self, template: Object | None, cluster_uid: str) -> str:
+        """Return what the control plane's infrastructure template shows of a provider that compares no machines."""
         return ""
 
     @abstractmethod

@@ -9,8 +9,7 @@ failure domain with the most candidates, then the oldest candidate in that domai
 Sources: controlplane/kubeadm in Cluster API 1.14 (scale.go, preflight.go, control_plane.go), and util/failuredomains.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -32,11 +31,11 @@ from guards.kube.capi.control_planes.adapter import (
     ControlPlaneState,
     DeleteGate,
 )
+from guards.kube.capi.control_planes.removal_order import predict_removal_order
 from guards.kube.capi.fingerprints import kubeadm_config_hash
 from guards.kube.capi.templates import parse_reference
 from guards.kube.fields import get_dict, get_int, get_time, require_str
 from guards.kube.ports import Object
-from guards.shared.naming import DELETE_MACHINE
 from guards.shared.values import Ready
 
 _ETCD_HEALTHY = "EtcdClusterHealthy"
@@ -95,10 +94,16 @@ class KubeadmAdapter(Adapter):
     def assess(self, control_plane: ControlPlane) -> Assessment:
         machines = control_plane.machines
         outdated_reasons = {machine.name: _why_outdated(machine, control_plane) for machine in machines}
+        order = predict_removal_order(
+            machines,
+            outdated_reasons,
+            control_plane.failure_domains,
+            health_preferences=[lambda machine: bool(outdated_reasons[machine.name]) and _is_unhealthy(machine)],
+        )
         return Assessment(
             outdated_reasons,
             unknown=tuple(_reasons_for_uncertainty(control_plane)),
-            removal_order=tuple(_predict_removal_order(control_plane, outdated_reasons)),
+            removal_order=tuple(order),
             expendable=tuple(machine.name for machine in machines if _is_expendable(machine, control_plane)),
         )
 
@@ -169,59 +174,8 @@ def _reasons_for_uncertainty(control_plane: ControlPlane) -> Iterator[str]:
         yield "RollingOut is True, but no Machine has UpToDate False"
 
 
-def _predict_removal_order(control_plane: ControlPlane, outdated: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
-    """Yield the Machine names in KCP's removal order. Only the first is certain: replacements resize the domains."""
-    remaining = [machine for machine in control_plane.machines if not machine.deleting]
-    remaining.sort(key=lambda machine: (machine.created_at, machine.name))
-    while remaining:
-        candidates = _removal_candidates(remaining, outdated)
-        chosen = _pick_from_fullest_domain(candidates, remaining, tuple(control_plane.failure_domains))
-        remaining.remove(chosen)
-        yield chosen.name
-
-
-def _removal_candidates(
-    machines: list[ControlPlaneMachine], outdated: Mapping[str, tuple[str, ...]]
-) -> list[ControlPlaneMachine]:
-    """Return the group from which KCP picks: the first one, in its order of preference, that is not empty."""
-    outdated_machines = [machine for machine in machines if outdated[machine.name]]
-    marked_for_deletion = [machine for machine in machines if DELETE_MACHINE in machine.annotation_keys]
-    groups_by_preference = (
-        [machine for machine in marked_for_deletion if outdated[machine.name]],
-        marked_for_deletion,
-        [machine for machine in outdated_machines if _is_unhealthy(machine)],
-        outdated_machines,
-    )
-    for group in groups_by_preference:
-        if group:
-            return group
-    return machines
-
-
 def _is_unhealthy(machine: ControlPlaneMachine) -> bool:
     return any(machine.condition(condition_type).status is Ready.FALSE for condition_type in _MACHINE_HEALTH)
-
-
-def _pick_from_fullest_domain(
-    candidates: list[ControlPlaneMachine], machines: Collection[ControlPlaneMachine], domains: tuple[str, ...]
-) -> ControlPlaneMachine:
-    """Return the oldest candidate in the failure domain that KCP shrinks next.
-
-    If several domains tie, choose the last one listed, which KCP picks most often. KCP picks at random (by Go's map
-    order) at each reconcile, so its choice matches this one after a few attempts.
-    """
-    for machine in candidates:
-        if machine.failure_domain not in domains:
-            return machine  # KCP first removes machines that are in none of the Cluster's domains
-
-    candidate_counts = Counter(machine.failure_domain for machine in candidates)
-    machine_counts = Counter(machine.failure_domain for machine in machines)
-
-    def removal_priority(domain: str) -> tuple[int, int, int]:
-        return candidate_counts[domain], machine_counts[domain], domains.index(domain)
-
-    fullest = max(candidate_counts, key=removal_priority)
-    return next(machine for machine in candidates if machine.failure_domain == fullest)
 
 
 def _is_expendable(machine: ControlPlaneMachine, control_plane: ControlPlane) -> bool:

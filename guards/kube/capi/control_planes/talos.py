@@ -1,9 +1,9 @@
 """The adapter for TalosControlPlane v1alpha3, which version 0.5 of Sidero Labs' provider reconciles."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
+from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.conditions import MAX_REASON_CHARS, control_plane_blocked_reason, get_condition
 from guards.kube.capi.control_planes.adapter import (
     Adapter,
@@ -26,6 +26,8 @@ from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 from guards.shared.versions import Version
 
+MACHINE_TEMPLATE_REFERENCE = ("spec", "machineTemplate", "spec", "infrastructureRef")
+"""Where the API versions after v1alpha3 refer to the infrastructure template."""
 _CONFIG_PATH = ("spec", "controlPlaneConfig", "controlplane")
 _CONDITIONS_PATH = ("status", "conditions")
 _UP_TO_DATE = "MachinesSpecUpToDate"
@@ -57,6 +59,7 @@ class TalosAdapter(Adapter):
             config_hash=hash_json(config.hash_by_field),
             stale_reason=_why_condition_is_stale(control_plane),
             rolling_out=get_condition(control_plane, _CONDITIONS_PATH, _UP_TO_DATE).status is Ready.FALSE,
+            is_converted=bool(get_dict(control_plane, "status", "v1beta2Status")),
         )
 
     def assess(self, control_plane: ControlPlane) -> Assessment:
@@ -77,9 +80,25 @@ class TalosAdapter(Adapter):
         why_unknown = f"the provider always treats an empty {empty_fields} as a change"
         return Assessment(outdated, notes=(note,), unknown=(why_unknown,))
 
+    def why_reconcile_may_end_early(self, template: Object | None, cluster_uid: str) -> str:
+        """Each reconcile first makes the Cluster an owner of the template.
+
+        If that fails, the provider still reports the generation as observed, keeps its conditions, and retries ever
+        more rarely. Its status does not show the failure.
+        """
+        if template is None:
+            return "does not exist, so the provider compares no machines; next: restore it"
+        if not any(get_str(owner, "uid") == cluster_uid for owner in get_list(template, "metadata", "ownerReferences")):
+            return (
+                "is not owned by the Cluster, so the provider may not have compared its machines; "
+                "next: change an annotation of the control plane to make it retry, and read its log"
+            )
+        return ""
+
 
 TALOS = TalosAdapter(
     provider="talos",
+    finalizer="talos.controlplane.cluster.x-k8s.io",
     kind=TALOS_CONTROL_PLANE,
     bootstrap=TALOS_CONFIG,
     bootstrap_template=TALOS_CONFIG_TEMPLATE,
@@ -89,10 +108,15 @@ TALOS = TalosAdapter(
     config_path=_CONFIG_PATH,
     immutable_bootstrap=True,
     image="cluster-api-control-plane-talos-controller",
-    gate=AnnotationGate(releases=(Version(0, 5, 13), Version(0, 6, 0)), newest_release=Version(0, 5, 14)),
+    gate=AnnotationGate(releases=(Version(0, 5, 13), Version(0, 7, 0)), newest_release=Version(0, 6, 0)),
     remediable=True,
+    backs_off=False,
     event="tcp",
 )
+
+
+def at_version(kind: Kind, version: str) -> Kind:
+    return replace(kind, versions=(version,))
 
 
 def _is_etcd_healthy(control_plane: Object) -> bool:
@@ -147,22 +171,6 @@ def _why_condition_is_stale(control_plane: Object) -> str:
         condition.status is Ready.UNKNOWN or condition.observed_generation not in (None, generation)
     ):
         return f"the provider has not updated {_UP_TO_DATE} for generation {generation}"
-    return ""
-
-
-def why_reconcile_may_end_early(template: Object | None, cluster_uid: str) -> str:
-    """Return what the control plane's infrastructure template shows of a provider that compares no machines, or "".
-
-    Each reconcile first makes the Cluster an owner of that template. If that fails, the provider still reports the
-    generation as observed, keeps its conditions, and retries ever more rarely. Its status does not show the failure.
-    """
-    if template is None:
-        return "does not exist, so the provider compares no machines; next: restore it"
-    if not any(get_str(owner, "uid") == cluster_uid for owner in get_list(template, "metadata", "ownerReferences")):
-        return (
-            "is not owned by the Cluster, so the provider may not have compared its machines; "
-            "next: change an annotation of the control plane to make it retry, and read its log"
-        )
     return ""
 
 

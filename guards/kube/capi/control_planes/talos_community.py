@@ -1,4 +1,4 @@
-"""The adapter for TalosControlPlane v1beta1, which the sidero-community provider (v0.9) reconciles.
+"""The adapters for TalosControlPlane v1beta1 and v1beta2, as the sidero-community provider reconciles them.
 
 This provider detects outdated machines in the same way as the siderolabs provider. To remove a machine, it first
 deletes the Machine. Cluster API drains the Node, and then waits at the provider's pre-terminate hook. The provider
@@ -15,10 +15,8 @@ from operator import attrgetter
 
 from guards.kube.access import EVENT, Kind
 from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, ControlPlaneMachine, DeleteGate
-from guards.kube.capi.control_planes.talos import TALOS, TalosAdapter
+from guards.kube.capi.control_planes.talos import MACHINE_TEMPLATE_REFERENCE, TALOS, TalosAdapter, at_version
 from guards.shared.values import DeletionStage, MachineDeletion
-
-_INFRASTRUCTURE_PATH = ("spec", "machineTemplate", "spec", "infrastructureRef")
 
 CLEANUP_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 _CLEANUP_STARTED_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-cleanup-observed-at"
@@ -54,27 +52,30 @@ class TalosCommunityAdapter(TalosAdapter):
         return "EtcdQuorumAtRisk" if _is_at_hook(machine) else ""
 
 
-def _v1beta1(kind: Kind) -> Kind:
-    return replace(kind, versions=("v1beta1",))
-
-
 TALOS_COMMUNITY = TalosCommunityAdapter(
     provider="talos-community",
-    kind=_v1beta1(TALOS.kind),
-    bootstrap=_v1beta1(TALOS.bootstrap),
-    bootstrap_template=_v1beta1(TALOS.bootstrap_template),
+    finalizer=f"{TALOS.finalizer}/finalizer",
+    kind=at_version(TALOS.kind, "v1beta1"),
+    bootstrap=at_version(TALOS.bootstrap, "v1beta1"),
+    bootstrap_template=at_version(TALOS.bootstrap_template, "v1beta1"),
     compares_origins=True,
     strategy_path=TALOS.strategy_path,
-    infrastructure_path=_INFRASTRUCTURE_PATH,
+    infrastructure_path=MACHINE_TEMPLATE_REFERENCE,
     required_reference_fields=("apiGroup", "kind", "name"),
     config_path=TALOS.config_path,
-    immutable=((*_INFRASTRUCTURE_PATH, "apiGroup"), (*_INFRASTRUCTURE_PATH, "kind")),
+    immutable=((*MACHINE_TEMPLATE_REFERENCE, "apiGroup"), (*MACHINE_TEMPLATE_REFERENCE, "kind")),
     immutable_bootstrap=True,
     image=TALOS.image,
     gate=DeleteGate(hook=CLEANUP_HOOK, service_account="cacppt-system/default"),
     remediable=True,
     remediates_itself=True,  # releases after v0.9 do
     event=TALOS.event,
+)
+TALOS_COMMUNITY_V1BETA2 = replace(  # since v0.13, with the same spec
+    TALOS_COMMUNITY,
+    kind=at_version(TALOS.kind, "v1beta2"),
+    bootstrap=at_version(TALOS.bootstrap, "v1beta2"),
+    bootstrap_template=at_version(TALOS.bootstrap_template, "v1beta2"),
 )
 
 
@@ -88,7 +89,7 @@ def _why_ungated(control_plane: ControlPlane) -> str:
         return ""
     return (
         f"the annotation {CLEANUP_HOOK} is missing on {', '.join(unhooked)}, so the provider may remove an etcd "
-        "member before the gate can hold it; run the provider at v0.9, "
+        "member before the gate can hold it; run the provider at v0.9 or later, "
         "or at v0.8 with --enable-machine-pre-terminate-hook"
     )
 

@@ -52,7 +52,7 @@ def rows(
 ) -> ParsedObjects:
     return ParsedObjects(
         cluster=parse_cluster(cluster(), "v1beta2"),
-        control_plane=parse_control_plane(control_plane(), "v1alpha3"),
+        control_plane=parse_control_plane(control_plane()),
         deployments=(parse_deployment(md or deployment(), "v1beta2"),),
         machine_sets=tuple(parse_machine_set(one, "v1beta2") for one in sets),
         machines=tuple(parse_machine(one, "v1beta2") for one in machines),
@@ -125,9 +125,7 @@ def test_empty_talos_patch_list_makes_it_unknown_whether_the_control_plane_is_up
     wire = control_plane()
     wire["spec"]["controlPlaneConfig"]["controlplane"] = {**bare, "strategicPatches": []}
     config = {**talos_config("cp-1-config"), "spec": bare}
-    found = assemble_snapshot(
-        replace(rows(cp_machine(), config=config), control_plane=parse_control_plane(wire, "v1alpha3")), NOW
-    )
+    found = assemble_snapshot(replace(rows(cp_machine(), config=config), control_plane=parse_control_plane(wire)), NOW)
     assert found.machines[0].outdated_reasons == ()
     (note,) = found.notes
     assert "homelab-cp: controlPlaneConfig.strategicPatches" in note

@@ -136,7 +136,7 @@ def test_configuration_values_are_redacted_from_bootstrap_error_messages(message
     provider = reporting(
         control_plane(), "v1beta2", MachinesCreated=("False", "BootstrapTemplateCloningFailed", message)
     )
-    assert secret not in parse_control_plane(provider, "v1alpha3").blocked_reason
+    assert secret not in parse_control_plane(provider).blocked_reason
 
 
 @pytest.mark.parametrize(
@@ -213,6 +213,6 @@ def test_internal_error_condition_of_a_machine_deployment_is_reported_as_the_rea
 def test_control_plane_scale_up_failure_is_reported_as_blocker(
     conditions: dict[str, tuple[str, str, str]], cause: str
 ) -> None:
-    row = parse_control_plane(reporting(control_plane(), "v1beta2", **conditions), "v1alpha3")
+    row = parse_control_plane(reporting(control_plane(), "v1beta2", **conditions))
     snapshot = assemble_snapshot(rows("v1beta2", control_plane_machine(), control_plane=row), NOW)
     assert describe_unfinished(snapshot, [Scope.CONTROL_PLANE])[0].partition("blocked: ")[2] == cause

@@ -61,7 +61,7 @@ def test_recordings_in_v1beta1_and_v1beta2_give_the_same_snapshot(lab: str, mome
 
 @pytest.mark.parametrize("moment", RECORDINGS["talos"]["moments"])
 def test_objects_recorded_from_the_real_talos_providers_can_all_be_parsed(moment: str) -> None:
-    (plane,) = [rows.parse_control_plane(item, "v1alpha3") for item in seen("talos", moment, CONTROL_PLANES)]
+    (plane,) = [rows.parse_control_plane(item) for item in seen("talos", moment, CONTROL_PLANES)]
     assert (plane.replicas, plane.strategy.max_surge) == (3, 0)
     assert plane.control_plane_state.config
     machines = read("talos", moment, "machines", "v1beta2")

@@ -129,7 +129,7 @@ def test_a_control_plane_without_a_version_is_malformed() -> None:
     wire = control_plane()
     del wire["spec"]["version"]
     with pytest.raises(Malformed, match=r"TalosControlPlane default/homelab-cp: spec\.version"):
-        parse_control_plane(wire, "v1alpha3")
+        parse_control_plane(wire)
 
 
 def test_parsed_talos_config_contains_no_secret_values() -> None:

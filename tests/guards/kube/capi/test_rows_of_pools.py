@@ -12,6 +12,7 @@ import pytest
 from guards.core.model import Strategy
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.control_planes.adapter import ControlPlaneState
+from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.fingerprints import hash_json, talos_fingerprints
 from guards.kube.capi.rows import (
     ParsedPool,
@@ -91,7 +92,7 @@ def test_parsing_a_machine_deployment_reads_its_replicas_strategy_template_and_p
 def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
     wire = control_plane()
     config = talos_fingerprints(wire["spec"]["controlPlaneConfig"]["controlplane"])
-    assert parse_control_plane(wire, "v1alpha3") == replace(
+    assert parse_control_plane(wire) == replace(
         SET,
         kind="TalosControlPlane",
         name="homelab-cp",
@@ -100,7 +101,7 @@ def test_all_needed_fields_of_a_talos_control_plane_are_parsed() -> None:
         owner=Owner("", ""),
         replicas=3,
         strategy=Strategy("RollingUpdate", 0, None),
-        api_version="v1alpha3",
+        adapter=TALOS,
         control_plane_state=ControlPlaneState(
             version="v1.35.0",
             infrastructure=Reference(INFRASTRUCTURE, "MetalMachineTemplate", "metal-1"),
@@ -116,7 +117,7 @@ def test_incomplete_infrastructure_template_reference_is_malformed(field: str) -
     wire = control_plane()
     del wire["spec"]["infrastructureTemplate"][field]
     with pytest.raises(Malformed, match=rf"homelab-cp: spec\.infrastructureTemplate\.{field} is missing$"):
-        parse_control_plane(wire, "v1alpha3")
+        parse_control_plane(wire)
 
 
 def test_each_failing_control_plane_health_condition_is_reported_with_its_message_or_reason() -> None:
@@ -129,14 +130,14 @@ def test_each_failing_control_plane_health_condition_is_reported_with_its_messag
     wire["status"]["conditions"] = found = conditions(**dict.fromkeys(names, ("False", "Unhealthy")))
     found += conditions(Ready=("False", "Other"))
     found[1]["message"], found[2]["message"] = "a member is gone", "x" * 201
-    assert parse_control_plane(wire, "v1alpha3").control_plane_state.health_problems == (
+    assert parse_control_plane(wire).control_plane_state.health_problems == (
         "EtcdClusterHealthy is False: Unhealthy",
         "EtcdClusterHealthyCondition is False: a member is gone",
         f"ControlPlaneComponentsHealthy is False: {'x' * 199}…",
         "ControlPlaneComponentsHealthyCondition is False: Unhealthy",
     )
     wire["status"]["conditions"] = conditions(**dict.fromkeys(names, ("True", "")))
-    assert parse_control_plane(wire, "v1alpha3").control_plane_state.health_problems == ()
+    assert parse_control_plane(wire).control_plane_state.health_problems == ()
 
 
 def test_parsed_talos_config_and_infrastructure_machine_are_identified_by_their_names() -> None:

@@ -38,7 +38,7 @@ BOTH = pytest.mark.parametrize("version", ["v1beta2", "v1beta1"])
 def rows(version: str, *machines: dict[str, Any], **more: Any) -> ParsedObjects:
     empty = ParsedObjects(
         cluster=parse_cluster(cluster(version), version),
-        control_plane=parse_control_plane(control_plane(), "v1alpha3"),
+        control_plane=parse_control_plane(control_plane()),
         deployments=(parse_deployment(deployment(version), version),),
         machine_sets=(parse_machine_set(machine_set(version), version),),
         machines=tuple(parse_machine(one, version, parse_required_conditions("Settled")) for one in machines),
@@ -137,9 +137,7 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
     else:
         md["spec"]["strategy"]["rollingUpdate"]["deletePolicy"] = "Oldest"
     cp["status"]["conditions"] = conditions(EtcdClusterHealthy=("False", "Unhealthy"))
-    found = rows(
-        version, deployments=(parse_deployment(md, version),), control_plane=parse_control_plane(cp, "v1alpha3")
-    )
+    found = rows(version, deployments=(parse_deployment(md, version),), control_plane=parse_control_plane(cp))
     common: dict[str, Any] = {"generation": 7, "deleting": True, "unfinished_reasons": (), "unknown_state_reasons": ()}
     common |= {"min_ready_duration": timedelta(0), "has_readiness_requirements": False, "version": "v1.35.0"}
     assert assemble_snapshot(found, NOW).pools == (
@@ -153,6 +151,8 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
             paused_object_names=("TalosControlPlane homelab-cp",),
             health_problems=("EtcdClusterHealthy is False: Unhealthy",),
             provider="talos",
+            api_version="v1alpha3",
+            backs_off=False,
             **common,
         ),
         Pool(

@@ -62,7 +62,7 @@ def test_first_poll_after_a_provider_upgrade_detects_a_change_to_the_new_image_f
     "poll",
     [
         pytest.param(lambda world, observer: observer.poll(observer.polled_kinds), id="everything is listed"),
-        pytest.param(lambda world, observer: world.advance(5) or observer.poll(), id="the hook appears"),
+        pytest.param(lambda world, observer: observer.poll(), id="the hook appears"),
     ],
 )
 def test_upgrade_to_the_community_provider_is_detected_even_if_the_control_plane_spec_is_unchanged(
@@ -71,22 +71,23 @@ def test_upgrade_to_the_community_provider_is_detected_even_if_the_control_plane
     world, observer = observed()
     observer.poll()
     world.upgrade_provider()
+    world.advance(5)
     assert control_plane(poll(world, observer)).provider == COMMUNITY
 
 
 def test_control_plane_is_assumed_outdated_if_its_talos_configs_still_have_the_old_api_version() -> None:
     world, observer = observed()
-    world.talos_kinds_at_v1beta1 = {"TalosControlPlane"}
+    world.talos_versions["TalosControlPlane"] = ("v1alpha3", "v1beta1")
     snapshot = observer.poll()
     assert control_plane(snapshot).unknown_state_reasons
     assert is_outdated(snapshot, control_plane(snapshot))
 
 
 def test_run_reads_talos_configs_with_the_old_api_version_until_the_control_plane_provider_is_upgraded() -> None:
-    world, observer = observed(provider=COMMUNITY)
+    world, observer = observed()
     for record in (world.control_plane, *world.machines(world.control_plane)):
         record.template = type(record.template)("v1.35.0", "1", "metal-1", extension="hidden at v1alpha3")
-    world.talos_kinds_at_v1beta1 = {"TalosConfig"}
+    world.talos_versions["TalosConfig"] = ("v1alpha3", "v1beta1")
     snapshot = observer.poll()
     assert control_plane(snapshot).provider == "talos"
     assert not is_outdated(snapshot, control_plane(snapshot))

@@ -1,16 +1,22 @@
-"""TalosControlPlane and TalosConfig at v1beta1, which only the sidero-community providers serve."""
+"""The Talos kinds as a provider serves them that stores them at v1beta1 or v1beta2, whose fields are the same."""
+
+from datetime import datetime
 
 from guards.simulator.records import Condition, MachineRecord, ObjectRecord, PoolRecord, Template
 from guards.simulator.wire.objects import Object, copy_json, object_reference, render_conditions
 
-VERSION = "v1beta1"
 _UNCHANGED_STATUS_FIELDS = ("replicas", "readyReplicas", "version", "bootstrapped", "observedGeneration")
 
 
-def convert_to_v1beta1(record: ObjectRecord, older: Object, namespace: str) -> Object:
-    """Convert a TalosControlPlane or TalosConfig from v1alpha3 to v1beta1. `older` is the v1alpha3 object."""
+def convert(record: ObjectRecord, older: Object, version: str, namespace: str) -> Object:
+    """Return the object at `version`. `older` is what a provider that stores v1alpha3 would serve."""
     group = older["apiVersion"].partition("/")[0]
-    converted: Object = copy_json(older) | {"apiVersion": f"{group}/{VERSION}"}
+    converted: Object = copy_json(older) | {"apiVersion": f"{group}/{version}"}
+    if version == "v1alpha3":
+        if isinstance(record, PoolRecord) and (status := converted.get("status")):
+            status["v1beta2Status"] = {"conditions": _control_plane_status(record, status)["conditions"]}
+            del status["conditions"]
+        return converted
 
     if isinstance(record, PoolRecord):
         _convert_control_plane(converted, record, namespace)
@@ -46,9 +52,9 @@ def _control_plane_status(record: PoolRecord, old_status: Object) -> Object:
     """Convert a TalosControlPlane's v1alpha3 status to v1beta1, which uses metav1.Condition and adds Resized."""
     by_type = {}
     for condition in old_status["conditions"]:
-        type_ = condition["type"].removesuffix("Condition")
         reason = condition.get("reason", condition["type"])  # a metav1.Condition must have one
-        by_type[type_] = Condition(condition["status"], reason, condition.get("message", ""), record.created_at)
+        since = datetime.fromisoformat(condition["lastTransitionTime"])
+        by_type[condition["type"]] = Condition(condition["status"], reason, condition.get("message", ""), since)
     by_type["Resized"] = _resized_condition(record)
 
     status = {key: old_status[key] for key in _UNCHANGED_STATUS_FIELDS}

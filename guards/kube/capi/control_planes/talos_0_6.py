@@ -1,0 +1,56 @@
+"""The adapter for TalosControlPlane v1beta1, as version 0.6 of Sidero Labs' provider reconciles it.
+
+Like 0.5, it sets `etcd-leaving` before it removes an etcd member, so the same gate holds it. It differs in four ways:
+
+- It chooses its next machine by health and by failure domain.
+- It backs off after a rejected write, where 0.5 retries every 10 s.
+- It takes `etcd-leaving` away again if the member is still listed. `gate.machines.tracking` allows for that.
+- It goes on without its infrastructure template, which it needs only to create a machine.
+
+Source: controllers/{scale,controlplane,remediation,taloscontrolplane_controller}.go of that provider, v0.6.0.
+"""
+
+from dataclasses import dataclass, replace
+
+from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane
+from guards.kube.capi.control_planes.removal_order import Preference, predict_removal_order
+from guards.kube.capi.control_planes.talos import MACHINE_TEMPLATE_REFERENCE, TALOS, TalosAdapter, at_version
+from guards.kube.ports import Object
+
+
+@dataclass(frozen=True, kw_only=True)
+class Talos06Adapter(TalosAdapter):
+    """The adapter for version 0.6 of Sidero Labs' provider."""
+
+    def assess(self, control_plane: ControlPlane) -> Assessment:
+        assessment = super().assess(control_plane)
+        outdated = assessment.outdated
+        unhealthy_first: tuple[Preference, ...] = (
+            lambda machine: machine.is_marked_for_remediation and bool(outdated[machine.name]),
+            lambda machine: machine.is_marked_for_remediation,
+        )
+        domains = control_plane.failure_domains or control_plane.all_failure_domains
+        order = predict_removal_order(control_plane.machines, outdated, domains, unhealthy_first)
+        return replace(assessment, removal_order=tuple(order))
+
+    def why_reconcile_may_end_early(self, template: Object | None, cluster_uid: str) -> str:
+        return super().why_reconcile_may_end_early(template, cluster_uid) if template else ""
+
+
+TALOS_0_6 = Talos06Adapter(
+    provider=TALOS.provider,
+    finalizer=TALOS.finalizer,
+    kind=at_version(TALOS.kind, "v1beta1"),
+    bootstrap=at_version(TALOS.bootstrap, "v1beta1"),
+    bootstrap_template=at_version(TALOS.bootstrap_template, "v1beta1"),
+    compares_origins=True,
+    strategy_path=TALOS.strategy_path,
+    infrastructure_path=MACHINE_TEMPLATE_REFERENCE,
+    required_reference_fields=("apiGroup", "kind", "name"),
+    config_path=TALOS.config_path,
+    immutable_bootstrap=True,
+    image=TALOS.image,
+    gate=TALOS.gate,
+    remediable=True,
+    event=TALOS.event,
+)
