@@ -617,6 +617,7 @@ unlisted:
 unread:
   means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin, a remote chart or an unsupported
     control plane. `plan` also uses this tag if `rollout.yaml` has changed, but the exported manifests have not.
+    Both use it for expressions that they [cannot check without CEL](compatibility.md#without-cel).
   do: Follow the message, or review that source yourself. **A change there may replace machines that the output does not list.**
 waves:
   means: The objects could be applied in the wrong order, or a sync wave is not a whole number.

@@ -32,10 +32,11 @@ _MAX_DEPTH = 3  # levels to search for conditions below a field, which reaches `
 class CelMissing(Exception):
     """The CEL library is not installed, so no expression can be compiled or evaluated."""
 
+    CAUSE = "cel-expr-python is not installed, and needs Python 3.14 (docs/compatibility.md#without-cel)"
+    COMMAND = "pipx reinstall --python 3.14 --fetch-python=missing capi-rollout"
+
     def __init__(self) -> None:
-        super().__init__(
-            "cel-expr-python is not installed. Next: install the CLI with Python 3.14 on glibc Linux, macOS or Windows"
-        )
+        super().__init__(f"{self.CAUSE}. Next: {self.COMMAND}")
 
 
 class Expression:

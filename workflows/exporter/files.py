@@ -23,6 +23,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path, PurePosixPath
 
+from guards.checks.expression import CelMissing
 from guards.shared.messages.text import short_repr
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import (
@@ -66,7 +67,7 @@ from workflows.exporter.replacement_notes import replacement_warnings
 from workflows.exporter.upgrade_notes import collect_upgrade_notes, is_upgrade
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
-from workflows.site.check_levels import missing_cel_warning
+from workflows.site.check_levels import UNCHECKED_EXPRESSIONS, has_unchecked_expressions
 from workflows.site.model import as_site, is_changed_by_program
 from workflows.yamls import plain as yamls
 from workflows.yamls.header import GENERATED_HEADER, PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
@@ -219,8 +220,8 @@ def _collect_notes(
     yield from site.migration_notes
     # Both can name the health patch.
     yield from dict.fromkeys([*collect_upgrade_notes(site, changes), *collect_gate_notes(site, root, changes)])
-    if warning := missing_cel_warning(site):
-        yield warning
+    if has_unchecked_expressions(site):
+        yield f"warning: {UNCHECKED_EXPRESSIONS}. Next: {CelMissing.COMMAND}"
     yield from collect_hook_warnings(site, templates)
     yield from removed_hook_notes(changes)
     yield from replacement_warnings(changes)

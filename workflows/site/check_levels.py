@@ -14,17 +14,24 @@ from workflows.site.sections.clusters import Cluster, iter_pool_entries
 from workflows.site.sections.forms import KeyPath, raise_validation_errors
 from workflows.site.storage_levels import storage_checks
 
+UNCHECKED_EXPRESSIONS = (
+    f"the expressions of `checks` were not type-checked, and an invalid one would hold a run: {CelMissing.CAUSE}"
+)
 
-def missing_cel_warning(site: SiteKeys) -> str:
-    """Return a warning if the checks' expressions cannot be validated because CEL is not installed, or else ""."""
+
+def has_unchecked_expressions(site: SiteKeys) -> bool:
+    """Return whether the user has written expressions that cannot be validated, because CEL is not installed.
+
+    Those of `storage` are ours, and need no validation.
+    """
     try:
         for cluster in site.clusters:
-            for check in collect_cluster_checks(site, cluster):
+            for check in _written_checks(site, cluster):
                 if isinstance(check.source, ObjectCheck):
                     find_compile_error(check.source.expression)  # called only to see whether it raises CelMissing
-    except CelMissing as error:
-        return f"the expressions of `checks` were not evaluated or type-checked: {error}"
-    return ""
+    except CelMissing:
+        return True
+    return False
 
 
 def collect_cluster_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:
@@ -32,13 +39,17 @@ def collect_cluster_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...
 
     Empty in watch mode.
     """
+    return (*_written_checks(site, cluster), *storage_checks(site, cluster))
+
+
+def _written_checks(site: SiteKeys, cluster: Cluster) -> list[Check]:
+    """Return the cluster's checks from the three levels of `checks`. Empty in watch mode."""
     if not site.enforces(cluster):
-        return ()
+        return []
     checks = [check.spec() for check in (*site.checks, *cluster.checks)]
     for entry in iter_pool_entries(cluster):
         checks += [check.spec(entry.key) for check in entry.pool.checks]
-    checks += storage_checks(site, cluster)
-    return tuple(checks)
+    return checks
 
 
 def require_valid_checks(site: SiteKeys) -> None:

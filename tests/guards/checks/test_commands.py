@@ -11,6 +11,7 @@ import yaml
 from click.testing import Result
 from typer.testing import CliRunner
 
+from guards.checks.expression import CelMissing
 from tests.support.api.faulty import Faulty, failure, reply
 from tests.support.checks.sources import KEY, Source, b64, listing, volume
 from tests.support.cli.fakeapi import kubeconfig
@@ -122,4 +123,4 @@ def test_plan_warns_that_check_was_not_evaluated_if_cel_library_is_not_installed
     (found,) = planned()
     assert found["level"] == "warning"
     assert "could not be evaluated from this machine, which is not a pass" in found["what"]
-    assert "cel-expr-python is not installed. Next: install" in found["what"]
+    assert CelMissing.COMMAND in found["what"]

@@ -11,7 +11,7 @@ import yaml
 from typer.testing import CliRunner, Result
 
 import workflows
-from guards.checks.expression import find_compile_error
+from guards.checks.expression import CelMissing, find_compile_error
 from workflows.cli import app
 from workflows.site import load
 from workflows.site.migrations import EARLIER_HEADER
@@ -169,10 +169,10 @@ def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(m
         patched.setitem(sys.modules, "cel_expr_python", None)
         result = cli("export")
     assert result.exit_code == 0
-    assert "not evaluated" in result.stderr
+    assert CelMissing.COMMAND in result.stderr
     result = cli("export --check")
     assert result.exit_code == 0
-    assert "not evaluated" not in result.stderr
+    assert CelMissing.COMMAND not in result.stderr
 
 
 @pytest.mark.thorough

@@ -21,7 +21,7 @@ from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, list_refere
 from workflows.gitops.findings import Severity, VerifyFinding, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.repository.config_files import CONFIG_FILE, export_command, is_generated
-from workflows.gitops.rules.config_file import find_load_problems
+from workflows.gitops.rules.config_file import find_load_problems, find_unchecked_expressions
 from workflows.gitops.tree import Tree
 
 
@@ -59,6 +59,7 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
 
     for file in changed_inputs:
         yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
+    yield from find_unchecked_expressions(git_range.after, path)
 
     if unexported := _find_unexported_setting(git_range, config, old_config):
         change, place = unexported

@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from guards.checks.expression import CelMissing
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.shared.located import SourceLocation, YamlNode
@@ -41,6 +42,7 @@ from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.tree import CLUSTERCTL_VARIABLE, Tree
 from workflows.manifests.admission.objects import build_gate_files
 from workflows.manifests.metadata import Manifest
+from workflows.site.check_levels import UNCHECKED_EXPRESSIONS, has_unchecked_expressions
 from workflows.site.config_file import SiteError, error_places, read_document
 from workflows.site.model import Site, load
 from workflows.site.shorthand import PATCHES_KEY
@@ -55,7 +57,7 @@ _SAFEGUARD_KEYS = ("storage", "checks")
 def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
     for path in tree.paths:
         if _is_config(tree, path):
-            yield from find_load_problems(tree, path)
+            yield from find_load_problems(tree, path) or find_unchecked_expressions(tree, path)
 
 
 def find_load_problems(tree: Tree, path: str) -> list[VerifyFinding]:
@@ -73,6 +75,15 @@ def find_load_problems(tree: Tree, path: str) -> list[VerifyFinding]:
     except SiteError as error:
         return [_report_load_error(tree, path, error)]
     return []
+
+
+def find_unchecked_expressions(tree: Tree, path: str) -> list[VerifyFinding]:
+    """Warn if the config file may load only because this Python has no CEL to reject its expressions."""
+    site = load_config(tree, path)
+    if site is None or not has_unchecked_expressions(site):
+        return []
+    place = SourceLocation(path, 1)
+    return [make_warning("unread", "config file", place, UNCHECKED_EXPRESSIONS, next=CelMissing.COMMAND)]
 
 
 def _report_load_error(tree: Tree, path: str, error: SiteError) -> VerifyFinding:

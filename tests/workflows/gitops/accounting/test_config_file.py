@@ -1,9 +1,11 @@
 """A change of rollout.yaml counts only once it is exported, and `plan --git` says when it was not."""
 
+import sys
 from pathlib import Path
 
 import pytest
 
+from guards.checks.expression import CelMissing
 from tests.support.cli.fixtures import ROOT
 from tests.support.verify.trees import committed, written
 from workflows.exporter import export
@@ -104,3 +106,14 @@ def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
     # A range of commits is judged by its own files, whatever is on the disk.
     written(committed(folder), FILES)
     assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].what
+
+
+def test_without_cel_an_exported_invalid_expression_gets_a_warning(
+    folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(sys.modules, "cel_expr_python", None)
+    checks = "checks: [{name: a, objects: {apiVersion: v1, kind: Pod, resource: pods, expression: 'b = '}}]"
+    found = planned(folder, "rollout.yaml", "\nclusters:", f"\n{checks}\nclusters:", exported=True)
+    assert [(each.rule, each.level) for each in found.insights if CelMissing.COMMAND in each.commands] == [
+        ("unread", "warning")
+    ]

@@ -1,9 +1,11 @@
 """`verify` reports a rollout.yaml that does not load, without running or leaving the tree."""
 
+import sys
 from pathlib import Path
 
 import pytest
 
+from guards.checks.expression import CelMissing, find_compile_error
 from tests.support.verify.trees import committed, report, said, texts, written
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
@@ -86,3 +88,24 @@ def test_load_error_is_reported_once_at_its_line(
     (finding,) = report(tmp_path).findings
     assert (finding.rule, finding.severity) == (rule, "error")
     assert (finding.place.path, finding.place.line) == (f"{tmp_path}/{file}", line)
+
+
+@pytest.mark.parametrize(
+    ("line", "commands"),
+    [
+        (
+            "checks: [{name: a, objects: {apiVersion: v1, kind: Pod, resource: pods, expression: 'a = '}}]",
+            [CelMissing.COMMAND],
+        ),
+        ("storage: [{kind: rook, disks: wiped}]", []),
+    ],
+    ids=["checks", "storage"],
+)
+def test_without_cel_only_the_users_own_expressions_get_a_warning(
+    line: str, commands: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(sys.modules, "cel_expr_python", None)
+    find_compile_error.cache_clear()
+    findings = report(written(tmp_path, {"rollout.yaml": f"{CONFIG}{line}\n"})).findings
+    assert "malformed" not in {each.rule for each in findings}
+    assert [each.next_command for each in findings if each.rule == "unread"] == commands
