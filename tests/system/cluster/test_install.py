@@ -86,7 +86,7 @@ def newcomer(tmp_path_factory: pytest.TempPathFactory) -> User:
     with network.outside():
         shell = new_shell(tmp_path_factory.mktemp("home"))
         with released(shell) as image:
-            shell(PIPX.removesuffix(".") + "capi-rollout")
+            shell(PIPX.replace(" .", " capi-rollout"))
     shell("mkdir offline")
     shell("capi-rollout init --cluster homelab --machines v1alpha3/MetalMachine", "offline")
     assert load(shell.home / "offline/rollout.yaml").image.reference == image, "a release knows its own image"
