@@ -22,7 +22,7 @@ from ci.cluster import network
 from tests.support.api.canary import leaks
 from tests.support.api.eavesdrop import Ears
 
-pytest_plugins = ["tests.support.selection"]
+pytest_plugins = ["tests.support.selection", "tests.support.without_cel"]
 
 
 WATCHED = frozenset(("api", "lease", "talos", "remediation", "simulator", "signals"))

@@ -6,8 +6,6 @@ These tests evaluate the exported CEL. `tests/system/cluster/policies/test_gate_
 from typing import Any
 
 import pytest
-from cel_expr_python import cel
-from cel_expr_python.ext import ext_optional, ext_strings
 
 from workflows.manifests.admission import protection
 
@@ -29,6 +27,9 @@ def pool(place: str, taints: list[dict], machines: int) -> dict:
 
 def rejection(old: list[dict], new: list[dict], kind: str = "workers", machines: int = 3, **permit: dict) -> str:
     """Return the message with which the policy rejects this change of a pool's taints, or "" if it admits it."""
+    from cel_expr_python import cel  # here, so that the file can be collected without it
+    from cel_expr_python.ext import ext_optional, ext_strings
+
     resource, place = PLACES[kind]
     metadata = {"name": "capi-rollout-lab", "annotations": permit.get("annotations", {})}
     data: dict[str, Any] = {
