@@ -5,6 +5,8 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stdout
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec
 from pathlib import Path
 from threading import RLock
 from types import ModuleType
@@ -67,7 +69,9 @@ def _import_file(path: Path, image: str) -> ModuleType:
         advice = "correct the path, which is relative to the config file"
         raise UserCodeError(f"{path} cannot be read ({error.strerror})", advice) from error
 
-    module = ModuleType(f"capi_rollout_hook_{path.stem}")
+    # Python 3.15 warns about a traceback through a module that has no loader.
+    loader = SourceFileLoader(f"capi_rollout_hook_{path.stem}", str(path))
+    module = module_from_spec(ModuleSpec(loader.name, loader))
     module.__file__ = str(path)
     linecache.cache.pop(str(path), None)  # the file may have changed since an earlier import
     try:
