@@ -68,6 +68,7 @@ class SlowCluster(SlowApi, Hooked):
             control_planes=scenario.control_planes,
             workers=scenario.workers,
             provider=scenario.provider,
+            provider_line=scenario.provider_line,
             timings=replace(timings, latency=(0.01, 0.05)) if scenario.fast_controllers else timings,
         )
         self.event_callbacks.clear()  # the harness's own judges are not used

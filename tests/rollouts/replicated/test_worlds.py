@@ -72,6 +72,11 @@ def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_opera
     assert_no_violation(draw(seed))
 
 
+@pytest.mark.parametrize("seed", seeds(0, 5, 150))
+def test_sidero_labs_provider_0_6_is_safe_and_converges_under_random_faults(seed: int) -> None:
+    assert_no_violation(replace(draw(seed), provider="talos", provider_line="0.6", in_place=False))
+
+
 @pytest.mark.parametrize("seed", seeds(0, 2, 6))
 def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: int) -> None:
     world = assert_no_violation(replace(draw(seed), connected=True))

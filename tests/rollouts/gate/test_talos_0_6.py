@@ -1,0 +1,156 @@
+"""Whole simulated runs with version 0.6 of Sidero Labs' provider, and upgrades to it."""
+
+import pytest
+
+from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING
+from guards.simulator import faults
+from tests.support.hooks.argo import AFTER, BEFORE, Hooked
+from tests.support.rollouts.harness import CP, Cluster, W
+from tests.support.rollouts.lab import PATIENT
+from tests.support.simulator import permit_edits
+
+pytestmark = pytest.mark.thorough
+TALOS = {"controlPlaneProvider": "talos"}
+HOOKS = {"": {BEFORE: ["prepare"], AFTER: ["purge"]}}
+
+
+def assert_safe(cluster, removed):
+    assert cluster.removed == removed
+    assert all(each.permitted for each in cluster.judge.removals.values())
+    assert cluster.judge.peak == 1
+    assert not cluster.etcd_quorum_lost
+    assert cluster.converged
+
+
+@pytest.mark.parametrize(("provider", "line"), [("talos", "0.6"), ("talos-community", "0.13")])
+def test_a_commit_is_held_and_then_replaces_one_machine_at_a_time(provider, line):
+    cluster = Cluster("cp", "w", provider=provider, provider_line=line)
+    cluster.advance(600)
+    assert cluster.removed == []
+    cluster.run(controlPlaneProvider=provider).succeeded()
+    assert_safe(cluster, CP + W)
+
+
+def test_a_run_outlasts_the_providers_longest_back_off_and_says_how_to_end_it():
+    cluster = Cluster("cp", provider_line="0.6")
+    cluster.advance(3600)
+    cluster.advance(cluster.control_plane.retry_at_second - cluster.seconds + 1)
+    began = cluster.seconds
+    run = cluster.run(**TALOS)
+    run.succeeded()
+    assert cluster.judge.removals["cp-1"].at - began > 990
+    assert "[back-off]" in run.log
+    assert "[unused-permit]" not in run.log
+    assert_safe(cluster, CP)
+
+
+def test_a_commit_stays_held_through_the_upgrade_of_the_provider_and_the_same_settings_finish_it():
+    cluster = Cluster("cp", "w")
+    cluster.advance(600)
+    cluster.upgrade_provider("talos", "0.6")
+    cluster.advance(3600)
+    assert cluster.removed == []
+    cluster.run(**TALOS).succeeded()
+    assert_safe(cluster, CP + W)
+
+
+@pytest.mark.parametrize("seconds", [0, 3, 10, 20, 30, 45, 60])
+def test_the_provider_can_be_upgraded_during_a_run(seconds):
+    cluster = Cluster("cp")
+    cluster.after(seconds, cluster.upgrade_provider, "talos", "0.6")
+    cluster.run(**TALOS).succeeded()
+    assert cluster.provider_line == "0.6"
+    assert_safe(cluster, CP)
+
+
+def test_no_machine_goes_until_the_bootstrap_provider_is_upgraded_too():
+    cluster = Cluster("cp")
+    cluster.upgrade_provider("talos", "0.6")
+    cluster.talos_versions["TalosConfig"] = ("v1alpha3",)
+    run = cluster.run(**TALOS)
+    assert run.exit != 0
+    assert "upgrade it too" in run.sentence
+    assert cluster.grants == []
+
+
+@pytest.mark.parametrize("configured", ["any", "talos", "talos-community"])
+def test_no_machine_goes_while_both_providers_have_left_their_finalizers(configured):
+    cluster = Cluster("cp", "w", provider_line="0.6")
+    cluster.control_plane.finalizers += ("talos.controlplane.cluster.x-k8s.io/finalizer",)
+    cluster.touch(cluster.control_plane)
+    run = cluster.run(controlPlaneProvider=configured)
+    run.refused("provider")
+    assert "both of the finalizers" in run.sentence
+    assert cluster.grants == []
+
+
+def hang_leaving(cluster, name, seconds):
+    """Let the machine's member fail to leave, and its annotation stay for so long, as it does during slow calls."""
+    cluster.machine(name).etcd_leave_failures = 1
+    reconcile = cluster.reconcile
+
+    def stall():
+        cluster.reconcile = lambda pool: pool is cluster.control_plane or reconcile(pool)
+        cluster.after(seconds, resume)
+
+    def resume():
+        cluster.reconcile = reconcile
+        cluster.schedule_reconcile(cluster.control_plane)
+
+    cluster.schedule_when(lambda: ETCD_LEAVING in cluster.machine(name).annotations, stall)
+
+
+@pytest.mark.parametrize("seconds", [1, 45, 200])
+def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hook_once(seconds):
+    cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
+    hang_leaving(cluster, "cp-2", seconds)
+    cluster.run(**TALOS, **PATIENT).succeeded()
+    assert cluster.converged
+    assert [call.machine for call in cluster.called(AFTER)] == CP
+    assert [call.values["successor"] for call in cluster.called(AFTER)] == ["cp-4", "cp-5", "cp-6"]
+
+
+def test_a_machine_that_stays_after_a_withdrawn_removal_and_a_revert_gets_no_after_hook_and_leaves_no_record():
+    cluster = Hooked(hooks=HOOKS, provider_line="0.6")
+    original = cluster.control_plane.template.config
+    cluster.commit("cp")
+    hang_leaving(cluster, "cp-1", 45)
+    cluster.on_removal("cp-1", cluster.after, 20, lambda: cluster.change_pool_spec("cp", config=original))
+    cluster.run(**TALOS, **PATIENT).succeeded()
+    assert [machine.name for machine in cluster.machines(cluster.control_plane)] == CP
+    assert cluster.called(AFTER) == []
+    assert not permit_edits.status(cluster).get("replacements")
+
+
+def test_a_withdrawn_removal_is_not_repeated_after_a_stop():
+    cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
+    hang_leaving(cluster, "cp-1", 120)
+    cluster.on_removal("cp-1", cluster.after, 20, cluster.stop_run)
+    cluster.run(**TALOS, **PATIENT)
+    cluster.advance(3600)
+    assert [machine.name for machine in cluster.machines(cluster.control_plane) if not machine.deleted] == CP
+    cluster.run(**TALOS, **PATIENT).succeeded()
+    assert [call.machine for call in cluster.called(AFTER)] == CP
+
+
+def test_a_withdrawn_removal_is_not_repeated_while_another_member_is_down():
+    cluster = Cluster("cp", provider_line="0.6")
+    hang_leaving(cluster, "cp-1", 120)
+    cluster.on_removal("cp-1", cluster.after, 5, faults.not_ready, cluster, "cp-3")
+    cluster.run(**TALOS)
+    cluster.advance(3600)
+    assert [machine.name for machine in cluster.machines(cluster.control_plane) if not machine.deleted] == CP
+
+
+def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that_it_replaced():
+    cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
+
+    def replace_the_successor_first():
+        faults.annotate_machine(cluster, "cp-4", DELETE_MACHINE)
+        cluster.commit("cp")
+        hang_leaving(cluster, "cp-4", 45)
+
+    cluster.schedule_when(lambda: bool(cluster.called(AFTER, "cp-1")), replace_the_successor_first)
+    cluster.run(**TALOS, **PATIENT, soak="2m").succeeded()
+    assert cluster.converged
+    assert [call.machine for call in cluster.called(AFTER)] == ["cp-1", "cp-4", "cp-2", "cp-3"]
