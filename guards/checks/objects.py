@@ -8,7 +8,7 @@ from guards.checks.expression import Expression
 from guards.checks.outcome import CheckOutcome, CheckState, summarize_failures
 from guards.kube.access import CLUSTER_WIDE, Kind
 from guards.kube.api.exchange import ResponseTooLarge
-from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed
+from guards.kube.errors import Forbidden, Invalid, NotFound, NotServed, UnknownApi
 from guards.kube.ports import Object
 from guards.shared.check_specs import ObjectCheck
 
@@ -42,7 +42,7 @@ def evaluate(check: ObjectCheck, expression: Expression, client: ObjectReader, n
             outcomes = [evaluate_object(client.get(kind, namespace, check.name))]
         else:
             outcomes = client.list(kind, namespace, check.selector, evaluate_object)
-    except (Invalid, NotFound, NotServed) as error:
+    except (Invalid, NotFound, NotServed, UnknownApi) as error:
         return CheckOutcome(CheckState.FAILING, str(error))
     except ResponseTooLarge as error:
         return CheckOutcome(CheckState.FAILING, f"{error}, for a single {check.kind}. Next: exclude it with a selector")

@@ -11,11 +11,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import NamedTuple
 
-from guards.core.gate.machines.versions import NEWEST_LISTED_TALOS, default_etcd_version
+from guards.core.gate.machines.versions import default_etcd_version
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos_images import ETCD, INSTALLER, image_tag, images_by_component
 from guards.judge.talos_version_sources import find_declared_talos, find_running_talos
+from guards.shared.releases import TALOS
 from guards.shared.versions import Version, parse_minor_version
 
 _REMEDY = "keep or restore the control plane's versions of Talos and etcd in git, and revert only the workers"
@@ -69,6 +70,7 @@ def etcd_too_old(successor: Successor) -> Iterator[RuleFinding]:
     if joining.version is None or joining.unlisted_talos or not are_members_known or joining.version >= min(versions):
         unknown = next(etcd for etcd in (joining, *members) if etcd.version is None or etcd.unlisted_talos)
         text = f"whether a new machine can join etcd, because the etcd version of {unknown.origin} is unknown"
+        text += f"; {TALOS.known_range}" if unknown.unlisted_talos else ""
         yield RuleFinding(RuleLevel.NOT_CHECKED, config, node, text)
         return
 
@@ -129,7 +131,7 @@ def _bundled_etcd(successor: Successor) -> _Etcd:
 
 
 def _etcd_of_talos(talos: Version, origin: str, *, is_certain: bool = True) -> _Etcd:
-    unlisted_talos = talos if talos > NEWEST_LISTED_TALOS else None
+    unlisted_talos = talos if TALOS.is_newer(talos) else None
     return _Etcd(default_etcd_version(talos), origin, is_certain=is_certain, unlisted_talos=unlisted_talos)
 
 

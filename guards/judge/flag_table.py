@@ -7,8 +7,6 @@ deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried,
 
 from guards.shared.versions import Version
 
-NEWEST = Version(1, 37)
-"""The newest version that the table is known to cover completely. A newer one is also reported as not checked."""
 API_SERVER = "kube-apiserver"
 CONTROLLER_MANAGER = "kube-controller-manager"
 SCHEDULER = "kube-scheduler"

@@ -23,6 +23,7 @@ from guards.judge.talos.rendering import RenderedConfig, render_config
 from guards.judge.talos_images import image_tag, images_by_component
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
+from guards.shared.releases import KUBERNETES
 from guards.shared.versions import Version, parse_minor_version
 
 _BOOLEANS = {
@@ -104,12 +105,11 @@ def removed_flag(successor: Successor) -> Iterator[RuleFinding]:
             for setting, description in check(component):
                 yield _make_finding(component, setting, description)
 
-    newest_version = max((component.version for component in configured_components), default=flag_table.NEWEST)
-    if newest_version > flag_table.NEWEST:
+    newest_version = max((component.version for component in configured_components), default=KUBERNETES.newest)
+    if KUBERNETES.is_newer(newest_version):
         text = (
-            f"which flags and feature gates Kubernetes {newest_version.tag} has removed; "
-            f"this release knows them up to {flag_table.NEWEST.tag}, "
-            "so read the release notes of Kubernetes"
+            f"which flags and feature gates Kubernetes {newest_version.tag} has removed, because "
+            f"{KUBERNETES.describe_unknown(newest_version)}; read its release notes"
         )
         yield RuleFinding(RuleLevel.NOT_CHECKED, successor.pool, successor.version, text)
 

@@ -21,12 +21,12 @@ from guards.core.gate.preconditions.images import redact_url
 from guards.judge.os_images import find_image_versions
 from guards.judge.required_image import RequiredImage
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
 from guards.judge.talos.rendering import is_generated
 from guards.judge.talos.reporting import is_metal_mode
 from guards.judge.talos_images import find_installer_image, image_tag
 from guards.judge.versions import MIN_KUBERNETES_IN_NAMES
 from guards.shared.located import YamlNode
+from guards.shared.releases import TALOS_RELEASES
 from guards.shared.versions import Version, parse_minor_version
 
 _TALOS_RELEASE_TAG = re.compile(r"v\d+\.\d+\.\d")
@@ -116,7 +116,7 @@ def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
     for image_name in find_image_versions(template):
         for numbers in image_name.versions:
             # Both projects have versions 1.x. Accept those from the oldest known Talos to where Kubernetes' begin.
-            if min(KUBERNETES_RANGE_BY_TALOS) <= numbers < MIN_KUBERNETES_IN_NAMES:
+            if min(TALOS_RELEASES) <= numbers < MIN_KUBERNETES_IN_NAMES:
                 version = numbers.minor
                 description = f"Talos {version.tag}, after which {image_name.field_path} of {template} is named"
                 return TalosVersion(version, description, is_certain=False)

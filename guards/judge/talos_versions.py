@@ -12,11 +12,7 @@ from typing import NamedTuple
 
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import ConfigObject, Successor
-from guards.judge.talos.releases import (
-    KUBERNETES_RANGE_BY_TALOS,
-    TALOS_BY_PROVIDER_RELEASE,
-    TESTED_TALOS,
-)
+from guards.judge.talos.releases import describe_unknown_provider, talos_of_provider
 from guards.judge.talos.rendering import declared_talos_version, is_generated, resolve_talos_version, talosctl_version
 from guards.judge.talos_images import find_installer_image, image_tag, kubernetes_images
 from guards.judge.talos_version_sources import (
@@ -29,6 +25,7 @@ from guards.judge.talos_version_sources import (
 )
 from guards.judge.versions import MAX_QUOTED_VERSION_CHARS, version_waiver_name
 from guards.shared.located import YamlNode
+from guards.shared.releases import TALOS, TALOS_RELEASES
 from guards.shared.versions import Version, parse_minor_version
 
 _VERSIONS_WITH_NEW_DOCUMENTS = (Version(1, 12), Version(1, 14))
@@ -57,12 +54,12 @@ def kubernetes_too_old(successor: Successor) -> Iterator[RuleFinding]:
     if running and declared and running.version < declared.version:
         # The machine runs an older Talos than declared, which may still support this Kubernetes.
         declared = replace(declared, is_certain=False)
-    candidates = [talos for talos in (running, declared) if talos and talos.version in KUBERNETES_RANGE_BY_TALOS]
+    candidates = [talos for talos in (running, declared) if talos and talos.version in TALOS_RELEASES]
     candidates.sort(key=lambda talos: not talos.is_certain)  # only one is reported, so an error goes before a warning
 
     for kubernetes in _kubernetes_versions(successor):
         for talos in candidates:
-            oldest, _ = KUBERNETES_RANGE_BY_TALOS[talos.version]
+            oldest = TALOS_RELEASES[talos.version].oldest_kubernetes
             if kubernetes.version < oldest:
                 text = (
                     f"{kubernetes.description}, must be {oldest.tag} or newer "
@@ -81,10 +78,10 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
     declared = find_declared_talos(successor)
     if talos is None and declared:
         talos = replace(declared, is_certain=False)  # the machine may run a newer one
-    if talos is None or talos.version not in KUBERNETES_RANGE_BY_TALOS:
+    if talos is None or talos.version not in TALOS_RELEASES:
         return
 
-    _, newest = KUBERNETES_RANGE_BY_TALOS[talos.version]
+    newest = TALOS_RELEASES[talos.version].newest_kubernetes
     advice = "upgrade Talos too, in git"
     if not talos.is_certain:
         advice = "fine where the machines run a newer Talos than that"
@@ -202,27 +199,25 @@ def unknown_talos(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     subjects = []
-    for release in sorted(successor.talos_provider_releases - TALOS_BY_PROVIDER_RELEASE.keys()):
-        subjects.append(
-            f"the Talos on which the bootstrap provider {release[:MAX_QUOTED_VERSION_CHARS]} is built, "
-            "and whether the machines can read what it generates; read its release notes"
-        )
+    for release in sorted(successor.talos_provider_releases):
+        if talos_of_provider(release) is None:
+            subjects.append(
+                "whether the machines can read what the bootstrap provider generates, because "
+                f"{describe_unknown_provider(release)}; read its release notes"
+            )
 
     talos = find_running_talos(successor) or find_declared_talos(successor)
-    if talos and talos.version not in KUBERNETES_RANGE_BY_TALOS:
-        oldest = min(KUBERNETES_RANGE_BY_TALOS)
-        newest = max(KUBERNETES_RANGE_BY_TALOS)
+    if talos and talos.version not in TALOS_RELEASES:
         subjects.append(
-            f"which Kubernetes versions Talos {talos.version.tag} supports; this release knows "
-            f"Talos {oldest.tag} to {newest.tag}, so read its support matrix"
+            f"which Kubernetes versions Talos {talos.version.tag} supports, because "
+            f"{TALOS.describe_unknown(talos.version)}; read its support matrix"
         )
 
     target = declared_talos_version(successor) or resolve_talos_version(successor, config)
-    if target and target > max(TESTED_TALOS, talosctl_version(successor) or TESTED_TALOS):
-        version = target.tag
+    if target and target > max(TALOS.newest, talosctl_version(successor) or TALOS.newest):
         subjects.append(
-            f"the keys and generated documents of a configuration for Talos {version}; this release knows them up to "
-            f"{TESTED_TALOS.tag}, so validate it with talosctl {version}"
+            f"the keys and generated documents of a configuration for Talos {target.tag}, because "
+            f"{TALOS.describe_unknown(target)}; validate it with talosctl {target.tag}"
         )
 
     for subject in subjects:

@@ -83,6 +83,15 @@ class NotServed(KubeError):
     exit = Exit.CONTRACT
 
 
+class UnknownApi(KubeError):
+    """The kind is served, but only at an API version that is newer than those which this program knows.
+
+    This is no `NotServed`, which callers take to mean that the kind has no objects.
+    """
+
+    exit = Exit.CONTRACT
+
+
 class Malformed(KubeError):
     """An object does not match the schema of its API."""
 

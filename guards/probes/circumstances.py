@@ -7,7 +7,7 @@ that says `disks: kept` is wrong if the infrastructure provider erases the disks
 from guards.core.model import Machine, Pool
 from guards.kube.access import INFRA_GROUP, METAL3_GROUP
 from guards.kube.capi.control_planes.talos import TALOS
-from guards.kube.errors import Forbidden, NotServed
+from guards.kube.errors import Forbidden, NotServed, UnknownApi
 from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.parameters import Remediate
@@ -83,7 +83,7 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
             modes.add(mode)
         host_kind = context.cluster.discovered(METAL3_GROUP, "BareMetalHost")
         hosts = context.list_by_name(host_kind, context.namespace)
-    except Forbidden, NotServed:  # only `preconditions.hosts` lets a run list the hosts
+    except Forbidden, NotServed, UnknownApi:  # only `preconditions.hosts` lets a run list the hosts
         return modes
 
     for host in hosts.values():

@@ -1,14 +1,37 @@
 """The releases of other programs that this one knows. To learn a new release, edit this file and run `scripts/fix`.
 
-One rule holds for a release that is newer than `Component.newest`, and for an API version that no `Kind` lists: it is
-not taken for another program or for an absent one, and its objects are not called malformed. The answer is
-`Component.describe_unknown`. The manual's tables of versions are generated from this module.
+One rule holds for a release that is newer than `Component.newest`, and for an API version that is newer than those of
+its `Api`: it is not taken for another program or for an absent one, and its objects are not called malformed. The
+answer is `Component.describe_unknown`. The manual's tables of versions are generated from this module.
 """
 
+import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from guards.shared.versions import Version
+from guards.shared.versions import Version, scan_version
+
+_API_VERSION = re.compile(r"v(\d{1,9})(?:(alpha|beta)(\d{1,9}))?")
+
+
+class Api(NamedTuple):
+    """The API versions at which this program can read the objects of a component."""
+
+    group: str
+    versions: tuple[str, ...]
+    kinds: tuple[str, ...] = ()  # empty if the component has the group to itself
+
+    def is_newer(self, version: str) -> bool:
+        """Return whether the API version follows all known ones: v1beta1 < v1beta2 < v1 < v2alpha1."""
+        return _order_of(version) > max(map(_order_of, self.versions))
+
+
+def _order_of(api_version: str) -> tuple[int, str, int]:
+    match = _API_VERSION.fullmatch(api_version)
+    if match is None:
+        return 0, "", 0
+    return int(match[1]), match[2] or "stable", int(match[3] or 0)  # the stages are in alphabetical order
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,8 +43,8 @@ class Component:
     """The newest known release. Without a patch number, it stands for all patches of that minor release."""
     oldest: tuple[Version, ...] = ()
     """The oldest supported release, or one for each line if they differ. Empty if any is supported."""
-    api_groups: tuple[str, ...] = ()
-    """The API groups that no other component serves."""
+    api: Api | None = None
+    """None for a control-plane provider, whose adapters name its API versions."""
 
     @property
     def lines(self) -> tuple[Version, ...]:
@@ -37,6 +60,12 @@ class Component:
         if any(oldest.minor == version.minor and version >= oldest for oldest in self.oldest):
             return None
         return next((oldest for oldest in self.oldest if oldest > version), None)
+
+    @property
+    def requirement(self) -> str:
+        """Such as `Cluster API 1.11 or newer`."""
+        later = "a later patch" if len(self.oldest) > 1 else "newer"
+        return f"{self.name} {', '.join(map(str, self.oldest))} or {later}"
 
     @property
     def known_range(self) -> str:
@@ -84,7 +113,7 @@ CLUSTER_API = Component(
     "Cluster API",
     oldest=(Version(1, 11),),  # in older releases, the next worker may be deleted before the new one is reported
     newest=Version(1, 15),
-    api_groups=("cluster.x-k8s.io",),
+    api=Api("cluster.x-k8s.io", ("v1beta1", "v1beta2")),
 )
 """The kubeadm providers are part of it."""
 
@@ -95,9 +124,91 @@ COMMUNITY_CONTROL_PLANE = Component(
     "the community's Talos control-plane provider", oldest=(Version(0, 8, 0),), newest=Version(0, 13, 0)
 )
 
+
+def _by_release(releases_by_talos: dict[int, str]) -> dict[str, Version]:
+    return {release: Version(1, minor) for minor, releases in releases_by_talos.items() for release in releases.split()}
+
+
+def _newest_of(releases: Iterable[str]) -> Version:
+    return max(scan_version(release).release for release in releases)
+
+
+TALOS_BY_BOOTSTRAP_RELEASE = _by_release(
+    {
+        7: "0.6.5",
+        8: "0.6.6",
+        9: "0.6.7",
+        10: "0.6.8 0.6.9",
+        11: "0.6.10",
+        12: "0.6.11 0.7.0-alpha.0 0.7.0-alpha.1",
+        13: "0.6.12 0.7.0-alpha.2",
+        14: "0.6.13 0.7.0-alpha.3 0.7.0-rc.0",
+        15: "0.7.0",
+    }
+)
+"""The Talos version in the go.mod of each release of Sidero Labs' bootstrap provider. A patch release can raise it."""
+TALOS_BY_COMMUNITY_BOOTSTRAP_RELEASE = _by_release(
+    {
+        13: "0.7.0 0.7.1 0.7.2 0.7.3 0.7.4 0.7.5 0.7.6 0.7.7 0.7.8 0.8.0 0.8.1 0.8.2",
+        14: "0.9.0 0.9.1 0.10.0 0.10.1 0.10.2 0.10.3 0.10.4 0.11.0 0.11.1 0.12.0 0.13.0",
+    }
+)
+"""The same for the community's fork, which uses some of the same numbers."""
+TALOS_BOOTSTRAP = Component("Sidero Labs' Talos bootstrap provider", newest=_newest_of(TALOS_BY_BOOTSTRAP_RELEASE))
+COMMUNITY_BOOTSTRAP = Component(
+    "the community's Talos bootstrap provider", newest=_newest_of(TALOS_BY_COMMUNITY_BOOTSTRAP_RELEASE)
+)
+
 ARGO_WORKFLOWS = Component(
-    "Argo Workflows", oldest=(Version(3, 7, 18), Version(4, 0, 10), Version(4, 1, 2)), newest=Version(4, 1)
+    "Argo Workflows",
+    oldest=(Version(3, 7, 18), Version(4, 0, 10), Version(4, 1, 2)),
+    newest=Version(4, 1),
+    api=Api(
+        "argoproj.io",
+        ("v1alpha1",),
+        kinds=("Workflow", "WorkflowTemplate", "ClusterWorkflowTemplate", "CronWorkflow", "WorkflowTaskResult"),
+    ),
 )
 ARGO_SECURITY_RELEASES = (Version(4, 0, 17), Version(4, 1, 8))
 """The last release with security fixes of each line that Argo Workflows maintains. Older lines get none."""
-ARGO_EVENTS = Component("Argo Events", oldest=(Version(1, 9, 6),), newest=Version(1, 9))
+ARGO_EVENTS = Component(
+    "Argo Events",
+    oldest=(Version(1, 9, 6),),
+    newest=Version(1, 9),
+    api=Api("argoproj.io", ("v1alpha1",), kinds=("EventBus", "EventSource", "Sensor")),
+)
+
+# Of these, only the API version is examined. Their releases are not read from the cluster.
+SIDERO_METAL = Component("Sidero Metal", newest=Version(0, 6), api=Api("metal.sidero.dev", ("v1alpha1", "v1alpha2")))
+METAL3 = Component("Metal3's operator", newest=Version(0, 15), api=Api("metal3.io", ("v1alpha1", "v1beta1")))
+ROOK = Component("Rook", newest=Version(1, 21), api=Api("ceph.rook.io", ("v1",)))
+LONGHORN = Component("Longhorn", newest=Version(1, 13), api=Api("longhorn.io", ("v1beta2",)))
+CLOUDNATIVEPG = Component("CloudNativePG", newest=Version(1, 31), api=Api("postgresql.cnpg.io", ("v1",)))
+PIRAEUS = Component("Piraeus", oldest=(Version(2, 10),), newest=Version(2, 12), api=Api("piraeus.io", ("v1",)))
+
+COMPONENTS = (
+    KUBERNETES,
+    CLUSTER_API,
+    TALOS,
+    TALOS_CONTROL_PLANE,
+    TALOS_BOOTSTRAP,
+    COMMUNITY_CONTROL_PLANE,
+    COMMUNITY_BOOTSTRAP,
+    ARGO_WORKFLOWS,
+    ARGO_EVENTS,
+    SIDERO_METAL,
+    METAL3,
+    ROOK,
+    LONGHORN,
+    CLOUDNATIVEPG,
+    PIRAEUS,
+)
+
+
+def find_component(group: str, kind: str) -> Component | None:
+    """Return the component whose `Api` has this kind, or None."""
+    for component in COMPONENTS:
+        api = component.api
+        if api and api.group == group and (not api.kinds or kind in api.kinds):
+            return component
+    return None

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CONTROL_PLANE_GROUP
-from guards.kube.errors import KubeError, NotServed
+from guards.kube.errors import KubeError, NotServed, UnknownApi
 from guards.shared.messages.cli_hints import (
     CLUSTERS,
     CRON_WORKFLOWS,
@@ -21,6 +21,7 @@ from guards.shared.messages.cli_hints import (
     WORKFLOWS,
 )
 from guards.shared.naming import INSTANCE_LABEL
+from guards.shared.releases import ARGO_EVENTS, ARGO_WORKFLOWS, CLUSTER_API, KUBERNETES
 from workflows import template
 from workflows.doctor.checks import (
     argo,
@@ -124,7 +125,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="cluster-api",
-        requirement="Cluster API 1.11 or newer",
+        requirement=CLUSTER_API.requirement,
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=programs.check_cluster_api,
         may_fail_during_startup=True,
@@ -159,8 +160,8 @@ CHECKS = (
     DoctorCheck(
         name="argo-workflows",
         requirement=(
-            f"Argo Workflows {', '.join(map(str, programs.ARGO_RELEASES))} or a later patch, serving "
-            "argo.namespace and argo.instanceID; a newer minor release is a warning"
+            f"{ARGO_WORKFLOWS.requirement}, serving argo.namespace and argo.instanceID; "
+            "an unknown release, or one that lacks a security fix, is a warning"
         ),
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=argo.check_controller,
@@ -190,7 +191,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="argo-events",
-        requirement="Argo Events 1.9.6 or newer, or events.enabled: false",
+        requirement=f"{ARGO_EVENTS.requirement}, or events.enabled: false",
         inspect_command=_LIST_DEPLOYMENTS,
         evaluate=programs.check_argo_events,
         is_prerequisite=True,
@@ -221,7 +222,7 @@ CHECKS = (
     ),
     DoctorCheck(
         name="admission-gate",
-        requirement=("Kubernetes 1.30 or newer; CRD, RolloutPermit, policy and binding are installed and in effect"),
+        requirement=f"{KUBERNETES.requirement}; CRD, RolloutPermit, policy and binding are installed and in effect",
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=gate.for_enforced_clusters(
             gate.check_policy, gate.check_namespace_label, gate.check_template_mode, gate.check_probe
@@ -388,7 +389,7 @@ def run_checks(facts: DoctorFacts, checks: Iterable[DoctorCheck] = CHECKS) -> It
     for check in checks:
         try:
             rows = list(check.evaluate(facts))
-        except NotServed as error:
+        except (NotServed, UnknownApi) as error:
             rows = [failure_row(str(error))]
         except KubeError as error:
             rows = [warning_row(f"could not be checked: {error}")]

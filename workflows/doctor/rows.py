@@ -3,6 +3,8 @@
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
+FOLLOW_UPGRADE_GUIDE = "follow docs/migrating.md#upgrade-the-controllers"
+
 
 class Severity(StrEnum):
     """Whether a row is a pass, a failure or a warning. The values appear in the JSON output."""
@@ -50,5 +52,4 @@ def upgrade_row(message: str, upgrade: str) -> ResultRow:
 
     An upgrade can set off a pending rollout, so the row points to the documented procedure and not to a bare command.
     """
-    next_step = "follow docs/migrating.md#upgrade-the-controllers"
-    return ResultRow(Severity.BAD, message, next_command=next_step, upgrade_message=upgrade)
+    return ResultRow(Severity.BAD, message, next_command=FOLLOW_UPGRADE_GUIDE, upgrade_message=upgrade)

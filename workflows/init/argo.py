@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from guards.core.wording.phrases import join_truncated
 from guards.kube.api.client import Client
-from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed
+from guards.kube.errors import Forbidden, Malformed, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from workflows.doctor.controllers import CONTROLLER_IMAGE, ArgoController, config_map_of
@@ -103,6 +103,8 @@ def _choose_event_bus(client: Client, controllers: list[Object], argo_namespace:
         local_buses = _list_bus_names(client, argo_namespace)
     except NotServed:
         return None, f"Argo Events is not installed, {_NO_EVENTS_CONSEQUENCE}"
+    except UnknownApi as error:
+        return None, f"Argo Events cannot be used ({error}), {_NO_EVENTS_CONSEQUENCE}"
     if local_buses:
         return EventBus(name=_choose_bus(local_buses[argo_namespace])), ""
 
@@ -133,7 +135,7 @@ def find_other_installation(client: Client, namespace: str, argo_namespace: str)
     """
     try:
         sensor = client.get(SENSOR, namespace, TRIGGER_NAME)
-    except Forbidden, NotFound, NotServed:
+    except Forbidden, NotFound, NotServed, UnknownApi:
         return ""
     is_exported = all(get_label(sensor, key) == value for key, value in PART_OF_LABELS.items())
     if is_exported and runs_namespace(sensor) != argo_namespace:

@@ -29,6 +29,7 @@ from guards.kube.fields import describe_object, get_annotation, get_dict, get_la
 from guards.kube.ports import Object
 from guards.parameters import Role, Scope
 from guards.shared.naming import CLUSTER_LABEL
+from guards.shared.releases import KUBERNETES
 from guards.shared.storage import StorageEntry
 from guards.shared.values import Reference
 from guards.shared.versions import Version
@@ -51,7 +52,7 @@ from workflows.yamls import plain as yamls
 
 _WORKER_TEMPLATE_PATH = ("spec", "template", "spec", "infrastructureRef")
 
-_OLD_KUBERNETES = "the gate needs Kubernetes 1.30 or newer on the management cluster"
+_OLD_KUBERNETES = f"the gate needs {KUBERNETES.requirement} on the management cluster"
 _MIN_CONTROL_PLANE_REPLICAS = 3  # with fewer members, etcd has no quorum while one of them is down
 
 _TOPOLOGY_OWNED_LABEL = "topology.cluster.x-k8s.io/owned"

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import SIDERO_GROUP
-from guards.kube.errors import Forbidden, NotServed
+from guards.kube.errors import Forbidden, NotServed, UnknownApi
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.probes.bare_metal.sidero_servers import has_power_management
@@ -22,7 +22,7 @@ def note_hosts_without_bmc(client: ManagementCluster, machines: list[Object]) ->
 
     try:
         servers = client.list(client.discovered(SIDERO_GROUP, "Server"), "", "", _name_and_power)
-    except Forbidden, NotServed:
+    except Forbidden, NotServed, UnknownApi:
         return  # `host-power` still holds the first rollout
 
     unmanaged = [name for name, is_managed in servers if not is_managed and f"sidero://{name}" in provider_ids]

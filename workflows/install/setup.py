@@ -16,10 +16,10 @@ from guards.kube.errors import NotFound
 from guards.kube.fields import get_annotation, get_label
 from guards.kube.ports import Object
 from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION, WORKFLOW_TEMPLATE
+from guards.shared.releases import ARGO_SECURITY_RELEASES, KUBERNETES
 from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
 from workflows.doctor.catalogue import DoctorCheck, run_checks
-from workflows.doctor.checks.programs import ARGO_RELEASES
 from workflows.doctor.checks.unattended import describe_unreported
 from workflows.doctor.collect import collect_facts, collect_stored_objects
 from workflows.doctor.expected import expected_namespaces
@@ -37,14 +37,14 @@ from workflows.terminal.notes import ClusterNote, Note
 from workflows.terminal.problem import CommandError
 
 _ARGO_MANIFEST_URL = (
-    f"https://github.com/argoproj/argo-workflows/releases/download/{ARGO_RELEASES[-1].tag}/install.yaml"
+    f"https://github.com/argoproj/argo-workflows/releases/download/{max(ARGO_SECURITY_RELEASES).tag}/install.yaml"
 )
 _NO_ARGO_MESSAGE = f"""\
 Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
   kubectl create namespace argo
   kubectl apply --server-side -n argo -f {_ARGO_MANIFEST_URL}"""
 _OLD_KUBERNETES_MESSAGE = (
-    "the gate needs Kubernetes 1.30 or newer on the management cluster. Nothing was changed. "
+    f"the gate needs {KUBERNETES.requirement} on the management cluster. Nothing was changed. "
     "Next: upgrade it; or, to do without the gate, set `enforce: false` in the config file (docs/watch-mode.md)"
 )
 STARTUP_TIMEOUT = timedelta(minutes=2)  # for repeating the checks of an installation that is still starting

@@ -30,7 +30,7 @@ from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW
-from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed
+from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_str, get_time
 from guards.kube.lease.annotations import parse_lease_state, parse_request_record
 from guards.kube.lease.bodies import LEASE_DURATION
@@ -209,7 +209,7 @@ class SituationReader:
             return [parse_run(self.cluster.get(WORKFLOW, self.run_namespace, self.run_name))]
         try:
             runs = self.cluster.list(WORKFLOW, self.run_namespace, run_label_selector(self.parameters), parse_run)
-        except (Forbidden, NotServed, Malformed) as error:
+        except (Forbidden, NotServed, UnknownApi, Malformed) as error:
             self._read_errors[WORKFLOW.name] = f"the runs in namespace {self.run_namespace}: {error}"
             return []
         self._read_errors.pop(WORKFLOW.name, None)

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 
-from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
+from guards.shared.releases import TALOS_RELEASES
 from guards.shared.versions import Version, scan_version
 from workflows.site import Cluster, Image, Site
 from workflows.site.sections.clusters import iter_pool_entries
@@ -46,4 +46,4 @@ def _parse_releases(versions: Iterable[str]) -> list[Version]:
     """Return those versions that are of a known minor release of Talos. Another may have no talosctl image."""
     found = [scan_version(version) for version in versions if _RELEASE.fullmatch(version)]
     releases = [version if version.has_patch else Version(*version, 0) for version in found]
-    return [release for release in releases if release.minor in KUBERNETES_RANGE_BY_TALOS]
+    return [release for release in releases if release.minor in TALOS_RELEASES]

@@ -21,7 +21,7 @@ from guards.kube.argo.run_status import read_active_deadline
 from guards.kube.capi.listings import read_api_version
 from guards.kube.capi.observe import Observer
 from guards.kube.capi.teardown import read_drain_timeout
-from guards.kube.errors import Forbidden, NotFound, NotServed
+from guards.kube.errors import Forbidden, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters, Scope
@@ -298,7 +298,7 @@ def _read_applied_parameters(cluster: ManagementCluster, namespace: str, target:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         read_config_map = config_map_reader(cluster, namespace)
         values = read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map)
-    except Forbidden, NotFound, NotServed:
+    except Forbidden, NotFound, NotServed, UnknownApi:
         return None
     # Where the template leaves the deadline to Argo, the simulated steps apply it.
     deadline = read_active_deadline(template)

@@ -1,35 +1,20 @@
-"""Tables of the configuration fields and document kinds that each release of Talos and its bootstrap provider knows."""
+"""Tables of the configuration fields and document kinds that each Talos knows, and the bootstrap provider's Talos."""
 
 import re
 from collections.abc import Iterable
 
+from guards.shared.releases import (
+    COMMUNITY_BOOTSTRAP,
+    TALOS_BOOTSTRAP,
+    TALOS_BY_BOOTSTRAP_RELEASE,
+    TALOS_BY_COMMUNITY_BOOTSTRAP_RELEASE,
+)
 from guards.shared.versions import Version
 
 TESTED_TALOS = Version(1, 13)
 """The Talos version that the tested bootstrap provider is built on."""
 HOSTNAME_CONFIG_SINCE = Version(1, 12)
 """The first talosVersion that generates a HostnameConfig and `grubUseUKICmdline: true`."""
-
-KUBERNETES_RANGE_BY_TALOS: dict[Version, tuple[Version, Version]] = {
-    Version(1, 2): (Version(1, 23), Version(1, 25)),
-    Version(1, 3): (Version(1, 24), Version(1, 26)),
-    Version(1, 4): (Version(1, 25), Version(1, 27)),
-    Version(1, 5): (Version(1, 26), Version(1, 28)),
-    Version(1, 6): (Version(1, 24), Version(1, 29)),
-    Version(1, 7): (Version(1, 25), Version(1, 30)),
-    Version(1, 8): (Version(1, 26), Version(1, 31)),
-    Version(1, 9): (Version(1, 27), Version(1, 32)),
-    Version(1, 10): (Version(1, 28), Version(1, 33)),
-    Version(1, 11): (Version(1, 29), Version(1, 34)),
-    Version(1, 12): (Version(1, 30), Version(1, 35)),
-    Version(1, 13): (Version(1, 31), Version(1, 36)),
-    Version(1, 14): (Version(1, 32), Version(1, 37)),
-    Version(1, 15): (Version(1, 33), Version(1, 38)),
-}
-"""The oldest and newest supported Kubernetes version for each Talos minor version.
-
-Source: talos/pkg/machinery/compatibility. A test compares this table with that source up to Talos v1.13.9.
-"""
 
 _MACHINE_FIELDS = (
     "type token ca acceptedCAs certSANs controlPlane kubelet pods network disks install files env time sysctls sysfs "
@@ -80,35 +65,36 @@ NEW_KEYS: dict[tuple[str, ...], Version] = {
 """The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
-TALOS_BY_PROVIDER_RELEASE: dict[str, Version] = {
-    "0.6.5": Version(1, 7),
-    "0.6.6": Version(1, 8),
-    "0.6.7": Version(1, 9),
-    "0.6.8": Version(1, 10),
-    "0.6.9": Version(1, 10),
-    "0.6.10": Version(1, 11),
-    "0.6.11": Version(1, 12),
-    "0.6.12": Version(1, 13),
-    "0.6.13": Version(1, 14),
-    "0.7.0-alpha.0": Version(1, 12),
-    "0.7.0-alpha.1": Version(1, 12),
-    "0.7.0-alpha.2": Version(1, 13),
-}
-"""The Talos version in the go.mod of each release of the bootstrap provider. For 0.6.13, see its pull request 267."""
-_PROVIDER_IMAGE_PATTERN = re.compile(rf"(?:.*/)?{PROVIDER_IMAGE}:v?([^@]+)(?:@.*)?")
+COMMUNITY_OWNER = "sidero-community/"
+"""Marks the fork's images, and its releases as this module writes them: `sidero-community/0.13.0`."""
+_MAX_QUOTED_RELEASE_CHARS = 40
+_PROVIDER_IMAGE_PATTERN = re.compile(rf"(.*/)?{PROVIDER_IMAGE}:v?([^@]+)(?:@.*)?")
+
+
+def name_provider_release(version: str, source: str) -> str:
+    """Return the name of a release of the bootstrap provider. `source` is the image or URL that it comes from."""
+    return f"{COMMUNITY_OWNER if COMMUNITY_OWNER in source else ''}{version.removeprefix('v')}"
 
 
 def find_provider_releases(images: Iterable[str]) -> frozenset[str]:
-    """Return the release, such as `0.6.12`, in the tag of each image that is the bootstrap provider's."""
-    releases = set()
-    for image in images:
-        match = _PROVIDER_IMAGE_PATTERN.fullmatch(image)
-        if match:
-            releases.add(match[1])
-    return frozenset(releases)
+    """Return the release, such as `0.6.12`, of each image that is the bootstrap provider's."""
+    matches = filter(None, map(_PROVIDER_IMAGE_PATTERN.fullmatch, images))
+    return frozenset(name_provider_release(match[2], source=match[1] or "") for match in matches)
+
+
+def talos_of_provider(release: str) -> Version | None:
+    """Return the Talos version that the release is built on, or None if it is not known."""
+    if release.startswith(COMMUNITY_OWNER):
+        return TALOS_BY_COMMUNITY_BOOTSTRAP_RELEASE.get(release.removeprefix(COMMUNITY_OWNER))
+    return TALOS_BY_BOOTSTRAP_RELEASE.get(release)
+
+
+def describe_unknown_provider(release: str) -> str:
+    provider = COMMUNITY_BOOTSTRAP if release.startswith(COMMUNITY_OWNER) else TALOS_BOOTSTRAP
+    return provider.describe_unknown(release.removeprefix(COMMUNITY_OWNER)[:_MAX_QUOTED_RELEASE_CHARS])
 
 
 def find_provider_talos(releases: Iterable[str]) -> Version | None:
     """Return the Talos version that these releases are built on; None if one is unknown, or they disagree."""
-    versions = {TALOS_BY_PROVIDER_RELEASE.get(release) for release in releases}
+    versions = set(map(talos_of_provider, releases))
     return versions.pop() if len(versions) == 1 else None

@@ -133,6 +133,7 @@ class Client:
             # An upgrade may have removed this version: rediscover the served version and retry once.
             new_version = self.served_version(kind)
             if new_version == version:
+                self._discovery.reject_unknown_api(kind)
                 raise
             return request(new_version)
 

@@ -4,10 +4,13 @@ Cluster API and its providers can be upgraded during a run, which may add or rem
 discovered again if none of the wanted versions is cached, and after the client has called `invalidate`.
 """
 
+from contextlib import suppress
+
 from guards.kube.access import Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import RequestSender
-from guards.kube.errors import NotFound, NotServed
+from guards.kube.errors import NotFound, NotServed, UnknownApi
+from guards.shared.releases import find_component
 
 
 class Discovery:
@@ -19,7 +22,7 @@ class Discovery:
         self._kinds: dict[tuple[str, str], Kind] = {}  # by API group and name
 
     def served_version(self, kind: Kind) -> str:
-        """Return the first of `kind.versions` that the server serves. Raises NotServed."""
+        """Return the first of `kind.versions` that the server serves. Raises NotServed or UnknownApi."""
         served = self._versions_by_group.get(kind.group, ())
         if not any(version in served for version in kind.versions):  # an upgrade may have added one
             served = self._fetch_versions(kind.group, kind.name)
@@ -27,22 +30,37 @@ class Discovery:
         for version in kind.versions:
             if version in served:
                 return version
+        self.reject_unknown_api(kind)
         supported = ", ".join(kind.versions)
         raise NotServed(f"{kind.name}: {kind.group} is served at {', '.join(served)}; this program reads {supported}")
 
     def find_kind(self, group: str, name: str) -> Kind:
-        """Return the named kind with its plural, at the first version that has it. Raises NotServed."""
+        """Return the named kind with its plural, at the first version that has it and is not too new.
+
+        Raises UnknownApi if only a newer version has it, and NotServed if none does.
+        """
         served = self._versions_by_group.get(group) or self._fetch_versions(group, name)
         cached = self._kinds.get((group, name))
         if cached is not None and cached.versions[0] in served:
             return cached
 
+        too_new = _select_too_new(group, name, served)
         for version in served:
-            if plural := self._fetch_plural(group, version, name):
+            if version not in too_new and (plural := self._fetch_plural(group, version, name)):
                 kind = Kind(name, group, plural=plural, versions=(version,))
                 self._kinds[group, name] = kind
                 return kind
+        for version in too_new:
+            if self._fetch_plural(group, version, name):
+                raise _unknown_api_error(group, name, version)
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
+
+    def reject_unknown_api(self, kind: Kind) -> None:
+        """Raise UnknownApi if that is why the kind was not found. Another program can keep the group's old version."""
+        if _select_too_new(kind.group, kind.name, self._versions_by_group.get(kind.group, ())):
+            self._kinds.pop((kind.group, kind.name), None)
+            with suppress(NotServed):
+                self.find_kind(kind.group, kind.name)
 
     def invalidate(self, group: str) -> None:
         self._versions_by_group.pop(group, None)
@@ -68,3 +86,14 @@ class Discovery:
             return answers.find_resource_name(response, action, name)
         except NotFound:
             return ""  # this version was removed between two requests
+
+
+def _select_too_new(group: str, name: str, versions: tuple[str, ...]) -> list[str]:
+    component = find_component(group, name)
+    return [version for version in versions if component and component.api and component.api.is_newer(version)]
+
+
+def _unknown_api_error(group: str, name: str, version: str) -> UnknownApi:
+    component = find_component(group, name)
+    assert component, "only the API of a component can be too new"
+    return UnknownApi(f"{name}: {component.describe_unknown(f'with {group}/{version}')}; upgrade capi-rollout")

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.judge.successor import ConfigObject, Member, Successor
-from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS
+from guards.shared.releases import TALOS_RELEASES
 from tests.guards.judge.pools import found, installer, levels, part, successor, talos
 
 RULE = "etcd_too_old"
@@ -120,6 +120,6 @@ def test_files_give_only_a_warning(before: str, new: str, level: str) -> None:
     assert levels(successor(config=config(new), before_change=successor(config=config(before))), RULE) == level
 
 
-@pytest.mark.parametrize("minor", [minor for _, minor in KUBERNETES_RANGE_BY_TALOS if minor <= 14])
+@pytest.mark.parametrize("minor", [minor for _, minor in TALOS_RELEASES])
 def test_the_table_has_each_release_of_talos(minor: int) -> None:
     assert levels(joining(f"v1.{minor}.0", "v1.2.0 v1.2.0"), RULE) == ""

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 
 from guards.core.outcomes import Status
-from guards.judge.flag_table import NEWEST
 from guards.judge.successor import Capabilities, Successor
 from guards.kube.access import BOOTSTRAP_GROUP, Kind
 from guards.kube.errors import Forbidden
@@ -15,6 +14,7 @@ from guards.parameters import Scope
 from guards.probes.context import ProbeContext
 from guards.probes.successor_reader import read_successor
 from guards.probes.successors import check_templates
+from guards.shared.releases import KUBERNETES
 from tests.guards.judge.kubeadm_pools import arguments, joining, kubeadm, planned, repository
 from tests.guards.judge.pools import found, levels, part, successor, talos
 from tests.support.core.builders import old, parameters, pool, snapshot
@@ -174,7 +174,7 @@ def test_the_finding_names_the_server_and_the_patch_but_no_value() -> None:
 
 
 def test_a_version_newer_than_the_table_is_reported_and_keeps_what_is_known() -> None:
-    newest, newer = (f"v1.{NEWEST[1] + step}.0" for step in (0, 1))
+    newest, newer = (f"v1.{KUBERNETES.newest[1] + step}.0" for step in (0, 1))
     assert levels(kubeadm(newest, joining({"max-pods": "9"})), RULE) == ""
     assert levels(kubeadm(newer, joining({"max-pods": "9"})), RULE) == "not checked"
     assert levels(kubeadm(newer, joining(PAUSE)), RULE) == "error not checked"
@@ -209,7 +209,7 @@ class Denying(Stored):
     ("cluster", "version", "statuses"),
     [
         (Stored, "v1.35.1", [Status.FAILED]),
-        (Stored, f"v1.{NEWEST[1] + 1}.0", [Status.FAILED, Status.SKIPPED]),
+        (Stored, f"v1.{KUBERNETES.newest[1] + 1}.0", [Status.FAILED, Status.SKIPPED]),
         (Denying, "v1.35.1", []),
     ],
 )

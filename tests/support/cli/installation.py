@@ -198,7 +198,7 @@ def _programs() -> list[Document]:
     images = {
         "capi-controller-manager": "registry.k8s.io/cluster-api/cluster-api-controller:v1.14.2",
         "cacppt-controller-manager": "ghcr.io/siderolabs/cluster-api-control-plane-talos-controller:v0.5.13",
-        "workflow-controller": "quay.io/argoproj/workflow-controller:v3.7.18",
+        "workflow-controller": "quay.io/argoproj/workflow-controller:v4.1.8",
         "controller-manager": "quay.io/argoproj/argo-events:v1.9.11",
     }
     args = {"capi-controller-manager": ["--sync-period=1m"]}

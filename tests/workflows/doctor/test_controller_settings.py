@@ -2,7 +2,6 @@
 
 import copy
 import json
-import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,11 +10,9 @@ import pytest
 import yaml
 
 from guards.exits import Exit
-from guards.shared.versions import Version
 from tests.support.cli.fakeapi import FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
 from tests.support.cli.installation import Document, Installation
-from workflows.doctor.checks.programs import ARGO_RELEASES
 from workflows.manifests import backstop
 from workflows.site import load
 
@@ -235,21 +232,3 @@ def test_submit_fails_if_instance_id_in_config_differs_from_that_of_the_applied_
     set_instance_id(folder, "platform")
     api.template["metadata"]["labels"] = {LABEL: "team"}
     assert (on("submit").exit_code, api.posts()) == (Exit.CONTRACT, [])
-
-
-@pytest.mark.thorough
-@pytest.mark.parametrize(("minor", "patch", "result"), [(0, 9, "good"), (1, 0, "unknown")])
-def test_doctor_warns_about_an_argo_minor_release_newer_than_the_tested_ones(
-    run: Run, cluster: Installation, folder: Path, minor: int, patch: int, result: str
-) -> None:
-    newest = ARGO_RELEASES[-1]
-    version = str(Version(newest[0], newest[1] + minor, newest[2] + patch))
-    configure(cluster, {}, image=f"x/workflow-controller:v{version}")
-    ((found, seen),) = check(run, cluster, folder, "argo-workflows")
-    assert found == result, seen
-    assert version in seen, seen
-
-
-def test_manual_requires_the_argo_releases_that_doctor_does() -> None:
-    (row,) = re.findall(r"(?m)^\| \[Argo Workflows\].*", (ROOT / "docs/install.md").read_text())
-    assert re.findall(r"\d+\.\d+\.\d+", row) == [str(each) for each in ARGO_RELEASES]

@@ -8,7 +8,6 @@ import pytest
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.shared.versions import Version
 from workflows.doctor.checks import providers
-from workflows.doctor.checks.programs import check_release
 from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.holding.deployments import ProviderController
 from workflows.site import Site
@@ -21,6 +20,7 @@ from workflows.site import Site
         ("v0.6.12", "v1.12.6", "good", ""),
         ("v0.6.10", "v1.12.6", "unknown", "talosctl.tag to a v1.11 release"),
         ("v0.6.13", "v1.14.0", "good", ""),
+        ("v0.7.0", "v1.15.0", "good", ""),
         ("v0.6.14", "", "unknown", "kubectl get deployments"),
         ("nightly", "v1.12.6", "unknown", "kubectl get deployments"),
     ],
@@ -39,25 +39,6 @@ def test_talosctl_that_is_newer_than_the_provider_is_a_warning(
     _, row = providers.check_talos_providers(facts)
     assert row.severity == mark
     assert next_step in row.next_command
-
-
-@pytest.mark.parametrize(
-    ("image", "tag", "mark"),
-    [
-        ("cluster-api-controller", "v1.14.9", "good"),
-        ("cluster-api-controller", "v1.15.0", "unknown"),
-        ("cluster-api-controller", "v2.0.0", "unknown"),
-        ("workflow-controller", "v4.1.9", "good"),
-        ("workflow-controller", "v4.2.0", "unknown"),
-        ("workflow-controller", "v4.2.0-rc1", "unknown"),
-        ("argo-events", "v1.9.20", "good"),
-        ("argo-events", "v1.10.0", "unknown"),
-    ],
-)
-def test_controller_that_is_newer_than_the_tested_one_is_not_checked(image: str, tag: str, mark: str) -> None:
-    pod = {"spec": {"containers": [{"image": f"registry.example/{image}:{tag}"}]}}
-    deployment = {"metadata": {"name": "manager"}, "spec": {"template": pod}, "status": {"readyReplicas": 1}}
-    assert check_release([deployment], image, "v1").severity == mark
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from guards.kube.ports import Object
 from guards.shared.messages.cli_hints import INSTALL_COMMAND, MACHINE_DEPLOYMENTS, cli_hint
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, WORKFLOW_TEMPLATE, binding_name, permit_name, policy_name
+from guards.shared.releases import KUBERNETES
 from workflows.doctor.checks.installed import APPLY_MANAGEMENT_OVERLAY
 from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
@@ -65,7 +66,7 @@ def check_policy(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
     try:
         missing = [f"{kind} {name}" for kind, name in names.items() if facts.get(kind, ALL_NAMESPACES, name) is None]
     except NotServed:
-        yield failure_row(f"{POLICY} v1 is not served: the gate needs Kubernetes 1.30 or newer", "kubectl version")
+        yield failure_row(f"{POLICY} v1 is not served: the gate needs {KUBERNETES.requirement}", "kubectl version")
     else:
         for subject in missing:
             yield failure_row(f"{subject} does not exist", APPLY_MANAGEMENT_OVERLAY)

@@ -6,10 +6,11 @@ from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
 from guards.kube.fields import describe_object, get_int
 from guards.kube.ports import Object
+from guards.shared.releases import ARGO_EVENTS, ARGO_SECURITY_RELEASES, ARGO_WORKFLOWS, CLUSTER_API, Component
 from guards.shared.versions import Version
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, EVENT_SOURCE
-from workflows.doctor.rows import ResultRow, failure_row, good, upgrade_row, warning_row
+from workflows.doctor.rows import FOLLOW_UPGRADE_GUIDE, ResultRow, failure_row, good, upgrade_row, warning_row
 from workflows.holding.deployments import (
     IN_PLACE_DRAIN_WARNING,
     IN_PLACE_FEATURE,
@@ -20,21 +21,7 @@ from workflows.holding.deployments import (
 from workflows.site.storage_levels import cluster_storage_entries
 
 CAPI_IMAGE = "cluster-api-controller"
-ARGO_RELEASES: tuple[Version, ...] = (Version(3, 7, 18), Version(4, 0, 10), Version(4, 1, 2))
-"""The oldest supported patch of each minor release of Argo Workflows. The last one is the newest that was tested."""
-_OLDEST_SUPPORTED: dict[str, tuple[Version, ...]] = {
-    # In older releases, the next worker may be deleted before the new one is reported.
-    CAPI_IMAGE: (Version(1, 11, 0),),
-    "workflow-controller": ARGO_RELEASES,
-    "argo-events": (Version(1, 9, 6),),
-}
-"""The oldest supported version of each controller, by image name. There may be one for each minor release."""
-_NEWEST_TESTED = {
-    CAPI_IMAGE: Version(1, 14),
-    "workflow-controller": ARGO_RELEASES[-1].minor,
-    "argo-events": Version(1, 9),
-}
-"""The newest minor release of each controller that was tested. A later one is reported as not checked."""
+_COMPONENT_BY_IMAGE = {CAPI_IMAGE: CLUSTER_API, "workflow-controller": ARGO_WORKFLOWS, "argo-events": ARGO_EVENTS}
 _MAX_MINORS_PER_UPGRADE = 3
 """The most minor releases that one upgrade of Cluster API may span.
 
@@ -67,25 +54,44 @@ def check_release(deployments: list[Object], image: str, served: str) -> ResultR
         return warning_row(f"served at {served}; the image of {describe_object(deployment)} has no version tag")
 
     message = f"{version}, served at {served}"
-    if not _is_supported(version, _OLDEST_SUPPORTED[image]):
-        return upgrade_row(message, _upgrade_advice(image, version))
+    component = _COMPONENT_BY_IMAGE[image]
+    if required := component.required_upgrade(version):
+        return upgrade_row(message, _upgrade_advice(component, version, required))
     if not get_int(deployment, "status", "readyReplicas"):
         return failure_row(f"{message}; {describe_object(deployment)} is not ready")
-    if version.minor > _NEWEST_TESTED[image]:
+    if component.is_newer(version):
         return warning_row(
-            f"not checked: {describe_object(deployment)} runs {version}, "
-            f"but the newest tested release is {_NEWEST_TESTED[image]}; "
+            f"{describe_object(deployment)}: {component.describe_unknown(version)}; "
             "upgrade capi-rollout, or first roll a cluster that you can spare",
             "capi-rollout drill",
         )
+    if component is ARGO_WORKFLOWS and (risk := _describe_argo_risk(version)):
+        return warning_row(f"{message}; {risk}", FOLLOW_UPGRADE_GUIDE)
     return good(message)
 
 
-def _upgrade_advice(image: str, version: Version) -> str:
-    oldest = next(supported for supported in _OLDEST_SUPPORTED[image] if supported > version)
-    if image != CAPI_IMAGE:
-        name = "Argo Events" if image == "argo-events" else "Argo Workflows"
-        return f"Upgrade {name} from {version} to {oldest} or a later patch."
+def _describe_argo_risk(version: Version) -> str:
+    """Return why a supported release of Argo Workflows should be upgraded, or "" if it has all known security fixes."""
+    advised = _advised_argo(version)
+    if advised <= version:
+        return ""
+    if advised.minor == version.minor:
+        return f"it works, but lacks the security fixes of {advised}"
+    return f"it works, but {version.minor} is no longer maintained, and lacks the security fixes of {advised}"
+
+
+def _advised_argo(version: Version) -> Version:
+    """Return the last security release of this line, or of the newest line if this one is not maintained."""
+    in_line = (release for release in ARGO_SECURITY_RELEASES if release.minor == version.minor)
+    return next(in_line, max(ARGO_SECURITY_RELEASES))
+
+
+def _upgrade_advice(component: Component, version: Version, oldest: Version) -> str:
+    if component is ARGO_WORKFLOWS:
+        advised = _advised_argo(version)
+        return f"Upgrade {component.name} from {version} to at least {oldest}. {advised} has all known security fixes."
+    if component is not CLUSTER_API:
+        return f"Upgrade {component.name} from {version} to {oldest} or a later patch."
 
     required = oldest.minor
     furthest = version.add_minors(_MAX_MINORS_PER_UPGRADE)
@@ -100,14 +106,6 @@ def _upgrade_advice(image: str, version: Version) -> str:
         f"Upgrade Cluster API from {version} to {target}, with the clusterctl of that release: "
         "clusterctl upgrade apply --core cluster-api:VERSION"
     )
-
-
-def _is_supported(version: Version, oldest_patches: tuple[Version, ...]) -> bool:
-    """`oldest_patches` has the oldest supported patch of each minor release. Later minor releases also pass."""
-    for oldest_patch in oldest_patches:
-        if oldest_patch.minor == version.minor:
-            return version >= oldest_patch
-    return version >= oldest_patches[-1]
 
 
 def find_deployments(facts: DoctorFacts, image: str) -> list[Object]:

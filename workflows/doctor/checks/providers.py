@@ -109,11 +109,13 @@ def _check_bootstrap_provider(facts: DoctorFacts) -> Iterator[ResultRow]:
     for deployment in find_deployments(facts, PROVIDER_IMAGE):
         images.append(get_str(find_container(deployment, PROVIDER_IMAGE) or {}, "image"))
     installed = releases.find_provider_releases(images)
-    if unknown := sorted(installed - releases.TALOS_BY_PROVIDER_RELEASE.keys()):
-        message = f"not checked: the Talos on which the bootstrap provider {', '.join(unknown)} is built"
-        yield warning_row(f"{message}; upgrade capi-rollout, or set talosVersion in each pool", _LIST_DEPLOYMENTS)
+    talos_by_release = {release: releases.talos_of_provider(release) for release in sorted(installed)}
+    unknown = [releases.describe_unknown_provider(release) for release, talos in talos_by_release.items() if not talos]
+    if unknown:
+        advice = "upgrade capi-rollout, or set talosVersion in each pool"
+        yield warning_row("; ".join((*unknown, advice)), _LIST_DEPLOYMENTS)
     elif image := talosctl_image(facts.site):
-        yield _check_talosctl([releases.TALOS_BY_PROVIDER_RELEASE[release] for release in installed], image.tag)
+        yield _check_talosctl([talos for talos in talos_by_release.values() if talos], image.tag)
 
 
 def _check_talosctl(versions: list[Version], tag: str) -> ResultRow:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from guards.judge.kubeadm import release_from_images
 from guards.judge.successor import ConfigObject
-from guards.judge.talos.releases import find_provider_releases
+from guards.judge.talos.releases import find_provider_releases, name_provider_release
 from guards.kube.access import SIDERO_GROUP, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.control_planes.talos import TALOS
@@ -84,22 +84,25 @@ def _is_certainly_selected(candidate: Object, server_class: ConfigObject) -> boo
 
 def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
     """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
-    pinned = _pinned_versions(tree, applier, "BootstrapProvider", "talos")
-    return find_provider_releases(_deployed_images(tree, applier)) | {version.removeprefix("v") for version in pinned}
+    releases = set(find_provider_releases(_deployed_images(tree, applier)))
+    for provider in _pinned_providers(tree, applier, "BootstrapProvider", "talos"):
+        source = provider.root.text("spec", "fetchConfig", "url") or provider.root.text("spec", "fetchConfig", "oci")
+        releases.add(name_provider_release(provider.root.text("spec", "version"), source))
+    return frozenset(releases)
 
 
 def find_provider_release(tree: Tree, applier: Applier) -> str:
     """Return the control-plane provider's release, if the repository has its Deployment or pins it for the operator."""
-    pinned = _pinned_versions(tree, applier, "ControlPlaneProvider", "kubeadm")
+    providers = _pinned_providers(tree, applier, "ControlPlaneProvider", "kubeadm")
+    pinned = (provider.root.text("spec", "version") for provider in providers)
     return release_from_images(_deployed_images(tree, applier), pinned)
 
 
-def _pinned_versions(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[str]:
-    """Yield the version of each provider of this kind and name that the Cluster API Operator installs."""
+def _pinned_providers(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[Object]:
+    """Yield each provider of this kind and name that the Cluster API Operator installs at a fixed version."""
     for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
-        version = provider.root.text("spec", "version")
-        if provider.name == name and version:
-            yield version
+        if provider.name == name and provider.root.text("spec", "version"):
+            yield provider
 
 
 def _deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:

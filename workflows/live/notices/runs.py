@@ -20,7 +20,7 @@ from guards.kube.access import WORKFLOW
 from guards.kube.argo import synchronization
 from guards.kube.argo.step_results import StepResult
 from guards.kube.argo.synchronization import QueuePeriod
-from guards.kube.errors import Forbidden, Malformed, NotServed
+from guards.kube.errors import Forbidden, Malformed, NotServed, UnknownApi
 from guards.kube.fields import get_str, get_time
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, suggest_rerun
@@ -165,7 +165,7 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
 
     try:
         names = cluster.list(WORKFLOW, situation.run_namespace, _UNFINISHED_SELECTOR, name_if_holder)
-    except Forbidden, NotServed, Malformed:
+    except Forbidden, NotServed, UnknownApi, Malformed:
         return  # the runs could not be listed either, and `status` says that
     for name in filter(None, names):
         yield _mutex_notice(f"{situation.run_namespace}/{name}", "a run would wait for it")

@@ -11,24 +11,11 @@ from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_o
 from guards.core.model import Machine, Pool, Snapshot
 from guards.parameters import Scope
 from guards.shared.naming import STABLE_CONTROL_PLANE
+from guards.shared.releases import TALOS, TALOS_RELEASES
 from guards.shared.versions import Version, scan_version
 
 MAX_KUBELET_SKEW = 3
 """The maximum number of minor versions that a kubelet may be behind the control plane."""
-
-_ETCD_BY_TALOS = {
-    **{Version(1, minor): Version(3, 5) for minor in range(2, 11)},
-    Version(1, 11): Version(3, 6),
-    Version(1, 12): Version(3, 6),
-    Version(1, 13): Version(3, 6),
-    Version(1, 14): Version(3, 7),
-}
-"""The minor version of etcd that each Talos runs, unless its configuration pins an image.
-
-Source: DefaultEtcdVersion in talos/pkg/machinery/constants.
-"""
-NEWEST_LISTED_TALOS = max(_ETCD_BY_TALOS)
-"""Any later release has at least the etcd of this one."""
 
 
 def waits_for_control_plane(snapshot: Snapshot, workers: Pool) -> bool:
@@ -142,7 +129,8 @@ def is_older(version: str, than_minor: Version) -> bool:
 
 def default_etcd_version(talos: Version) -> Version | None:
     """Return the etcd of a minor version of Talos, or None if that is too old. For a newer one, it is a lower bound."""
-    return _ETCD_BY_TALOS.get(min(talos, NEWEST_LISTED_TALOS))
+    release = TALOS_RELEASES.get(min(talos, TALOS.newest))
+    return release.etcd if release else None
 
 
 def members_at_next_join(snapshot: Snapshot, pool: Pool) -> list[Machine]:
@@ -197,9 +185,9 @@ def _oldest_talos_that_joins(snapshot: Snapshot, pool: Pool) -> str:
 
     oldest = min(map(talos_of, _etcd_members(snapshot, pool)), default=Version())
     etcd = default_etcd_version(oldest)
-    if etcd is None or etcd == min(_ETCD_BY_TALOS.values()):
+    if etcd is None or etcd == min(release.etcd for release in TALOS_RELEASES.values()):
         return ""
-    first = min(talos for talos, its_etcd in _ETCD_BY_TALOS.items() if its_etcd == etcd)
+    first = min(talos for talos, release in TALOS_RELEASES.items() if release.etcd == etcd)
     if oldest == first or any(machine.talos_version and talos_of(machine) < first for machine in snapshot.machines):
         return first.tag
     return ""

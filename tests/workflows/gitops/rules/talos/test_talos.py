@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from guards.judge.talos.releases import KUBERNETES_RANGE_BY_TALOS, SECTION_FIELDS, TESTED_TALOS
+from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
+from guards.shared.releases import TALOS, TALOS_RELEASES
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, application, report, said, written
 
 V1BETA1 = """
@@ -120,7 +121,10 @@ def test_kubernetes_version_of_a_pool_must_be_supported_by_its_talos_version(
 def test_unknown_config_field_is_allowed_for_a_newer_talos_version(tmp_path: Path) -> None:
     text = patched(_block("machine: {fresh: {}}"))
     assert said(tree(tmp_path, text)) == {("talos-patch", "error")}
-    assert said(tree(tmp_path, text.replace("talosVersion: v1.13", "talosVersion: v1.14"))) == set()
+    assert (
+        said(tree(tmp_path, text.replace("talosVersion: v1.13", f"talosVersion: {TALOS.newest.add_minors(1).tag}")))
+        == set()
+    )
 
 
 @pytest.mark.cluster("tools")
@@ -147,7 +151,9 @@ def test_version_compatibility_table_matches_the_talos_source(go_module: Callabl
         low, high = (int(each[1]) for each in limits if each)
         found[1, int(file.stem.removeprefix("talos1"))] = (1, low), (1, high)
     assert found == {
-        talos: kubernetes for talos, kubernetes in KUBERNETES_RANGE_BY_TALOS.items() if talos <= TESTED_TALOS
+        talos: (release.oldest_kubernetes, release.newest_kubernetes)
+        for talos, release in TALOS_RELEASES.items()
+        if talos <= TESTED_TALOS
     }
 
 
