@@ -2,7 +2,8 @@
 
 Each key is the first minor version of Kubernetes 1 whose programs were seen to refuse the names. A flag that is only
 deprecated or hidden is not listed. The programs of 1.26 to 1.28 were not tried, so what they removed or locked is under
-29, and 24 also stands for 1.23. To add a version, see "A new Kubernetes version" in CONTRIBUTING.md.
+29, and 24 also stands for 1.23. The entries of 38 come from its release notes and its reference pages, and no program
+confirmed them. To add a version, see "A new release of another program" in CONTRIBUTING.md.
 """
 
 from guards.shared.versions import Version
@@ -151,6 +152,14 @@ _REMOVED_GATES_BY_MINOR = {
         "SidecarContainers StreamingCollectionEncodingToJSON StreamingCollectionEncodingToProtobuf "
         "StructuredAuthenticationConfiguration WorkloadAwarePreemption"
     ),
+    38: (
+        "AggregatedDiscoveryRemoveBetaType AllowOverwriteTerminationGracePeriodSeconds CRDValidationRatcheting "
+        "CustomResourceFieldSelectors DisableAllocatorDualWrite DynamicResourceAllocation ExecProbeTimeout "
+        "KubeletTracing MatchLabelKeysInPodAffinity MultiCIDRServiceAllocator NFTablesProxyMode NodeSwap "
+        "PodGroupPreemptionPolicy PodSchedulingReadiness PreferSameTrafficDistribution RecoverVolumeExpansionFailure "
+        "RelaxedEnvironmentVariableValidation SeparateTaintEvictionController ServiceAccountTokenPodNodeInfo "
+        "SupplementalGroupsPolicy SystemdWatchdog WinDSR WinOverlay WindowsHostNetwork"
+    ),
 }
 _LOCKED_ON = {
     24: (
@@ -225,6 +234,12 @@ _LOCKED_ON = {
         "HPAConfigurableTolerance HostnameOverride InPlacePodVerticalScalingInitContainers NodeDeclaredFeatures "
         "PLEGOnDemandRelist PodReadyToStartContainersCondition RelaxedServiceNameValidation "
         "WatchCacheInitializationPostStartHook"
+    ),
+    38: (
+        "AuthorizePodWebsocketUpgradeCreatePermission DRADeviceBindingConditions DRADeviceTaintRules DRADeviceTaints "
+        "DRAPartitionableDevices ExtendWebSocketsToKubelet HPAGeneration InPlacePodLevelResourcesVerticalScaling "
+        "PodCertificateRequest PodLevelResources PortForwardWebsockets StrictIPCIDRValidation "
+        "TranslateStreamCloseWebsocketRequests WatchList WatchListClient"
     ),
 }
 _LOCKED_OFF = {

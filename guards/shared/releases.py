@@ -106,7 +106,7 @@ TALOS_RELEASES = {
 }
 TALOS = Component("Talos", newest=max(TALOS_RELEASES))
 
-KUBERNETES = Component("Kubernetes", oldest=(Version(1, 30),), newest=Version(1, 37))
+KUBERNETES = Component("Kubernetes", oldest=(Version(1, 30),), newest=Version(1, 38))
 """`oldest` is for the management cluster. Before raising `newest`, extend `guards.judge.flag_table`."""
 
 CLUSTER_API = Component(

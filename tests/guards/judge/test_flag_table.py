@@ -15,12 +15,18 @@ import yaml
 
 from ci.cluster.settings import pins
 from guards.judge import flag_table
+from guards.shared.releases import KUBERNETES
 from guards.shared.versions import Version, parse_minor_version
 from tests.support.export.fixtures import TOOLS
 
 pytestmark = pytest.mark.thorough
 COMPONENTS = tuple(flag_table.REMOVED_FLAGS)
-ADDED = {"WorkloadAwarePreemption": (1, 36), "PodGroupWorkloadExists": (1, 36), "JobValidation": (1, 36)}
+ADDED = {
+    "WorkloadAwarePreemption": (1, 36),
+    "PodGroupWorkloadExists": (1, 36),
+    "JobValidation": (1, 36),
+    "PodGroupPreemptionPolicy": (1, 37),
+}
 """The removed names that are younger than the previous version of the lab."""
 HIDDEN = re.compile(r'Mark(?:Deprecated|Hidden)\("([-\w]+)"')
 GoModule = Callable[[str], Path]
@@ -134,8 +140,9 @@ def release(request: pytest.FixtureRequest) -> Release:
     return found
 
 
-def test_the_table_ends_with_the_newest_pinned_version() -> None:
-    assert parse_minor_version(pins()["K8S_NEXT_VERSION"]) == flag_table.NEWEST
+def test_the_table_ends_with_the_newest_known_version_and_at_most_that_one_is_not_pinned() -> None:
+    assert max(flag_table.REMOVED_GATES.values()) == KUBERNETES.newest
+    assert parse_minor_version(pins()["K8S_NEXT_VERSION"]) in (KUBERNETES.newest, KUBERNETES.newest.add_minors(-1))
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
