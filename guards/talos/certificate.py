@@ -9,6 +9,7 @@ from cryptography import x509
 
 DistinguishedName = tuple[tuple[str, str], ...]
 """An X.509 distinguished name as (attribute type, value) pairs, such as ("O", "os:operator")."""
+_ML_DSA_OIDS = ("2.16.840.1.101.3.4.3.17", "2.16.840.1.101.3.4.3.18", "2.16.840.1.101.3.4.3.19")  # RFC 9881
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,7 @@ class Certificate:
     subject: DistinguishedName
     not_before: datetime
     not_after: datetime
+    has_ml_dsa_key: bool = False
 
 
 def parse_pem(text: bytes) -> Certificate:
@@ -53,6 +55,7 @@ def _parse(load: Callable[[bytes], x509.Certificate], data: bytes) -> Certificat
             subject=_to_pairs(parsed.subject),
             not_before=parsed.not_valid_before_utc,
             not_after=parsed.not_valid_after_utc,
+            has_ml_dsa_key=parsed.public_key_algorithm_oid.dotted_string in _ML_DSA_OIDS,
         )
     except (x509.InvalidVersion, KeyError, TypeError) as error:
         # cryptography raises KeyError or TypeError if an attribute of a name has the wrong ASN.1 type.

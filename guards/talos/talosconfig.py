@@ -21,6 +21,7 @@ from guards.talos.certificate import attribute_values, parse_pem
 from guards.talos.ports import BadCredential, NoCredential
 
 _MAX_ROLE_CHARS = 60
+_FIRST_OPENSSL_WITH_ML_DSA = (3, 5)
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +129,10 @@ def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
 
 def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
     """Build the TLS context for mutual authentication. Raise BadCredential if OpenSSL rejects the CA or the key."""
+    if ssl.OPENSSL_VERSION_INFO < _FIRST_OPENSSL_WITH_ML_DSA and parse_pem(crt).has_ml_dsa_key:
+        advice = "build the step image on a base that has OpenSSL 3.5 or newer"
+        raise BadCredential(f"{path}: its key is of the type ML-DSA, which {ssl.OPENSSL_VERSION} cannot use", advice)
+
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos supports no older version
     context.set_alpn_protocols(["h2"])

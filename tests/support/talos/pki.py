@@ -1,23 +1,27 @@
-"""Test certificate authorities and talosconfigs in Talos's format: Ed25519 keys with Talos's PEM label, and roles in
-the Organization field.
+"""Test certificate authorities and talosconfigs in Talos's format: keys with Talos's PEM labels, Ed25519 by default,
+and roles in the Organization field.
 """
 
 import base64
 import ipaddress
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 import yaml
 from cryptography import x509
-from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.mldsa import MLDSA65PrivateKey
 from cryptography.x509.oid import NameOID
 
+PrivateKey = Ed25519PrivateKey | EllipticCurvePrivateKey | MLDSA65PrivateKey
 DAY = timedelta(days=1)
 TALOS_LABEL, PKCS8_LABEL = b" ED25519 PRIVATE KEY-", b" PRIVATE KEY-"
 """The PEM labels of a private key. Talos uses its own label for PKCS#8, which OpenSSL does not recognize."""
+ED25519_KEY_START = b"MC4CAQAwBQYDK2Vw"  # PKCS#8's header for that algorithm, in base64
 
 
 def now() -> datetime:
@@ -38,10 +42,16 @@ class Pair(NamedTuple):
 class Authority:
     """One Talos certificate authority: a new one, or that of a running cluster, whose certificate and key are given."""
 
-    def __init__(self, own: Pair | None = None, name: str = "talos") -> None:
-        self.crt, key = own or _own(name)
+    def __init__(
+        self,
+        own: Pair | None = None,
+        name: str = "talos",
+        new_key: Callable[[], PrivateKey] = Ed25519PrivateKey.generate,
+    ) -> None:
+        self._new_key = new_key
+        self.crt, key = own or _own(name, new_key())
         loaded = serialization.load_pem_private_key(key.replace(TALOS_LABEL, PKCS8_LABEL), None)
-        assert isinstance(loaded, Ed25519PrivateKey)
+        assert isinstance(loaded, PrivateKey)
         self._key, certificate = loaded, x509.load_pem_x509_certificate(self.crt)
         self._name = certificate.subject
         # TLS uses the key identifier to distinguish authorities with the same name, which all Talos ones share.
@@ -60,34 +70,39 @@ class Authority:
     def _issue(
         self, subject: x509.Name, begin: datetime, end: datetime, names: x509.SubjectAlternativeName | None = None
     ) -> Pair:
-        key = Ed25519PrivateKey.generate()
+        key = self._new_key()
         builder = _certificate(subject, self._name, key, begin, end).add_extension(self._identifier, critical=False)
         if names:
             builder = builder.add_extension(names, critical=True)
-        return _pair(builder.sign(self._key, None), key)
+        return _pair(_sign(builder, self._key), key)
 
 
-def _own(organization: str) -> Pair:
+def _own(organization: str, key: PrivateKey) -> Pair:
     """Return the self-signed certificate and key of a new authority."""
-    key, name = Ed25519PrivateKey.generate(), _name(NameOID.ORGANIZATION_NAME, organization)
+    name = _name(NameOID.ORGANIZATION_NAME, organization)
     builder = _certificate(name, name, key, NOW - DAY, NOW + 365 * DAY)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
     builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
-    return _pair(builder.sign(key, None), key)
+    return _pair(_sign(builder, key), key)
+
+
+def _sign(builder: x509.CertificateBuilder, key: PrivateKey) -> x509.Certificate:
+    return builder.sign(key, hashes.SHA384() if isinstance(key, EllipticCurvePrivateKey) else None)
 
 
 def _name(kind: x509.ObjectIdentifier, value: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(kind, value)] if value else [])
 
 
-def _pair(certificate: x509.Certificate, key: Ed25519PrivateKey) -> Pair:
-    form = serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    pem = key.private_bytes(serialization.Encoding.PEM, *form)
+def _pair(certificate: x509.Certificate, key: PrivateKey) -> Pair:
+    formats = serialization.PrivateFormat
+    form = formats.TraditionalOpenSSL if isinstance(key, EllipticCurvePrivateKey) else formats.PKCS8
+    pem = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
     return Pair(certificate.public_bytes(serialization.Encoding.PEM), pem)
 
 
 def _certificate(
-    subject: x509.Name, issuer: x509.Name, key: Ed25519PrivateKey, begin: datetime, end: datetime
+    subject: x509.Name, issuer: x509.Name, key: PrivateKey, begin: datetime, end: datetime
 ) -> x509.CertificateBuilder:
     named = x509.CertificateBuilder().subject_name(subject).issuer_name(issuer).public_key(key.public_key())
     return named.serial_number(x509.random_serial_number()).not_valid_before(begin).not_valid_after(end)
@@ -95,7 +110,9 @@ def _certificate(
 
 def document(ca: bytes, client: Pair) -> dict[str, object]:
     """Return the contents of a talosconfig as a dict, with a second, unused context."""
-    key = client.key.replace(PKCS8_LABEL, TALOS_LABEL)
+    key = client.key
+    if ED25519_KEY_START in key:  # the other types keep their standard labels
+        key = key.replace(PKCS8_LABEL, TALOS_LABEL)
     encoded = {name: base64.b64encode(pem).decode() for name, pem in (("ca", ca), ("crt", client.crt), ("key", key))}
     return {"context": "homelab", "contexts": {"other": {}, "homelab": {"endpoints": ["192.0.2.1"], **encoded}}}
 
