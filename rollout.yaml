@@ -10,7 +10,7 @@ bundle: true                   # `install` applies the manifests; omit it if Arg
 
 defaults:                      # for pools that do not set these keys
   version: v1.36.1             # Kubernetes
-  talosVersion: v1.13          # machine configuration contract
+  talosVersion: v1.13          # the configuration's format; keep it when you upgrade Talos
   strategicPatches:            # of the Talos machine configuration; a change replaces every machine
     - machine:
         install:
@@ -28,7 +28,7 @@ clusters:
       machineTemplate: homelab-control-plane
       strategicPatches:        # come after those of the defaults
         - cluster:
-            etcd:
+            etcd:              # from talosVersion v1.15 on, an EtcdMemberConfig: docs/providers.md#upgrade-talos
               advertisedSubnets: [192.168.10.0/24]
     workers:
       - name: homelab-workers

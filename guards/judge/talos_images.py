@@ -34,7 +34,7 @@ class Component(NamedTuple):
 
     name: str
     section: tuple[str, str]  # the parent of its `image` in the main document
-    kind: str = ""  # the document that replaces that section from Talos 1.14 on, if there is one
+    kind: str = ""  # the document that replaces that section from Talos 1.14 or 1.15 on
     registry: str = ""  # of its default image, if that is named after the Kubernetes version
     path_in_kind: tuple[str, ...] = ()  # the parent of its `image` in the document `kind`
 
@@ -51,7 +51,7 @@ _COMPONENTS = (
     ),
     Component("kube-scheduler", ("cluster", "scheduler"), kind="KubeSchedulerConfig", registry=_KUBERNETES_REGISTRY),
     Component("kube-proxy", ("cluster", "proxy"), kind="KubeProxyConfig", registry=_KUBERNETES_REGISTRY),
-    Component(ETCD, ("cluster", "etcd")),
+    Component(ETCD, ("cluster", "etcd"), kind="EtcdMemberConfig"),
 )
 
 

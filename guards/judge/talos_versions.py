@@ -28,7 +28,7 @@ from guards.shared.located import YamlNode
 from guards.shared.releases import TALOS, TALOS_RELEASES
 from guards.shared.versions import Version, parse_minor_version
 
-_VERSIONS_WITH_NEW_DOCUMENTS = (Version(1, 12), Version(1, 14))
+_VERSIONS_WITH_NEW_DOCUMENTS = (Version(1, 12), Version(1, 14), Version(1, 15))
 """The values of talosVersion from which a generated configuration has documents that no older Talos knows.
 
 Source: talos/pkg/machinery/config/contract.go.

@@ -11,19 +11,11 @@ from collections.abc import Iterator
 from guards.judge.findings import RuleFinding, RuleLevel
 from guards.judge.successor import Successor
 from guards.judge.talos.merging import MAIN_DOCUMENT, UNNAMED
-from guards.judge.talos.releases import TESTED_TALOS
-from guards.judge.talos.rendering import HOSTNAME_PATCH, RenderedConfig, declared_talos_version
+from guards.judge.talos.releases import MOVED_ETCD, MOVED_FIELDS, MovedField
+from guards.judge.talos.rendering import HOSTNAME_PATCH, NETWORK_PATCH, RenderedConfig, declared_talos_version
 from guards.judge.talos.reporting import patch_finding, value_finding
 from guards.shared.located import YamlNode
 
-_SUPERSEDED_FIELDS = {
-    ("machine", "network", "hostname"): "HostnameConfig",
-    ("machine", "features", "stableHostname"): "HostnameConfig",
-    ("machine", "network", "nameservers"): "ResolverConfig",
-    ("machine", "kubelet"): "KubeletConfig",
-    ("machine", "install"): "UnattendedInstallConfig",
-}
-"""Paths in the main document, each with the kind that replaces it. Talos rejects a configuration that has both."""
 _PLAUSIBLE_KIND = re.compile(r"[A-Z][A-Za-z0-9]{0,39}Config")
 
 
@@ -56,19 +48,67 @@ def conflicting_documents(successor: Successor, rendering: RenderedConfig) -> It
     if not rendering.is_exact:
         return
 
-    target_version = rendering.target_talos_version or TESTED_TALOS
-    for path, kind in _SUPERSEDED_FIELDS.items():
-        node = rendering.main_document.at(*path)
-        if node is None or not node.value:
+    for field in MOVED_FIELDS:
+        node = rendering.main_document.at(*field.path.split("."))
+        if node is None or node.value in (None, {}, []):
             continue
 
-        field_path = ".".join(path)
-        if (kind, UNNAMED) in rendering.documents:
-            yield from _report_conflict(successor, rendering, field_path, node, kind)
-        elif kind == "KubeletConfig" and target_version > TESTED_TALOS:
-            # The rendering has no such document, but a provider newer than the tested one may add it. So only warn.
-            text = f"a bootstrap provider built on Talos 1.14 generates a {kind}, which conflicts with {field_path}"
-            yield value_finding(successor, rendering, node, f"{text}; then move the setting into it", RuleLevel.WARNING)
+        patch = rendering.find_source_patch(node)
+        if patch and patch.name == NETWORK_PATCH:
+            continue  # the provider writes the subnets where the Talos version expects them
+        if (field.kind, UNNAMED) in rendering.documents:
+            if node.value:
+                yield from _report_conflict(successor, rendering, field.path, node, field.kind)
+        elif patch and _is_generated(successor, rendering, field):
+            yield _report_generated_conflict(successor, rendering, field, node)
+
+
+def _is_generated(successor: Successor, rendering: RenderedConfig, field: MovedField) -> bool:
+    """Return whether the provider generates the document that replaces the field, and no patch deletes it."""
+    target = rendering.target_talos_version
+    if target is None or field.generated_since is None or target < field.generated_since:
+        return False
+    if field.is_for_control_plane and not successor.is_control_plane:
+        return False
+    if field is MOVED_ETCD:
+        return True  # it also conflicts with the EtcdCAConfig, which a control plane cannot do without
+    documents = (document for patch in rendering.patches for document in patch.documents)
+    return not any(document.text("kind") == field.kind and document.text("$patch") for document in documents)
+
+
+def _report_generated_conflict(
+    successor: Successor, rendering: RenderedConfig, field: MovedField, node: YamlNode
+) -> RuleFinding:
+    """Report a field beside a generated document. It is a warning if the provider may be too old to generate that."""
+    assert field.generated_since
+    since = field.generated_since
+    if successor.provider_talos_version:
+        level, generator = RuleLevel.ERROR, "the bootstrap provider"
+    else:
+        level, generator = RuleLevel.WARNING, f"a bootstrap provider built on Talos {since} or newer"
+    exception = f" ({field.exception})" if field.exception else ""
+    text = (
+        f"{field.path} conflicts with the {field.kind} that {generator} generates from talosVersion {since.tag} on, "
+        f"so Talos rejects the configuration; set talosVersion to the one with which the cluster was created, "
+        f"if that is older, or move the setting into that document{exception}"
+    )
+    return value_finding(successor, rendering, node, text, level)
+
+
+def etcd_document_too_early(successor: Successor, rendering: RenderedConfig) -> Iterator[RuleFinding]:
+    """Report an EtcdMemberConfig beside the `cluster.etcd` that an older `talosVersion` generates for the etcd CA."""
+    document = rendering.documents.get((MOVED_ETCD.kind, UNNAMED))
+    target = rendering.target_talos_version
+    since = MOVED_ETCD.generated_since
+    is_assumed = not (declared_talos_version(successor) or successor.provider_talos_version)
+    if document is None or target is None or since is None or is_assumed or not rendering.is_exact:
+        return
+    if successor.is_control_plane and target < since and ("EtcdCAConfig", UNNAMED) not in rendering.documents:
+        text = (
+            f"an {MOVED_ETCD.kind} conflicts with the {MOVED_ETCD.path} that is generated for Talos {target.tag}; "
+            f"move its settings to {MOVED_ETCD.path}"
+        )
+        yield value_finding(successor, rendering, document, text)
 
 
 def _report_conflict(
@@ -103,10 +143,9 @@ def _report_conflict(
     else:
         # A HostnameConfig cannot have a hostname beside the generated `auto: stable`.
         auto_off_hint = ' with `auto: "off"`' if field_path.endswith(".hostname") else ""
-        text = (
-            f"{field_path} conflicts with {document_description}; move the setting into that document{auto_off_hint}, "
-            f"or remove the {kind} with `$patch: delete`"
-        )
+        text = f"{field_path} conflicts with {document_description}; move the setting into that document{auto_off_hint}"
+        if kind != MOVED_ETCD.kind:  # without that one, the machine runs no etcd
+            text += f", or remove the {kind} with `$patch: delete`"
         yield patch_finding(patch, node, text)
 
 

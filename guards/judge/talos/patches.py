@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from guards.judge.talos.releases import SECTION_FIELDS, TESTED_TALOS
 from guards.shared.located import YamlNode
+from guards.shared.releases import TALOS
 from guards.shared.versions import parse_minor_version
 
 JSON6902_VERBS = ("add", "replace", "remove", "move", "copy", "test")
@@ -35,7 +36,7 @@ def find_patch_faults(document: YamlNode, talos_version: str) -> Iterator[PatchF
     else:
         version = parse_minor_version(talos_version) or TESTED_TALOS
         # A newer Talos can have keys that SECTION_FIELDS lacks.
-        yield from _strategic_faults(document, check_keys=version <= TESTED_TALOS)
+        yield from _strategic_faults(document, check_keys=not TALOS.is_newer(version))
 
 
 def _strategic_faults(document: YamlNode, *, check_keys: bool) -> Iterator[PatchFault]:

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from guards.shared.releases import (
     COMMUNITY_BOOTSTRAP,
@@ -30,7 +31,7 @@ _CLUSTER_FIELDS = (
 SECTION_FIELDS = {"machine": frozenset(_MACHINE_FIELDS.split()), "cluster": frozenset(_CLUSTER_FIELDS.split())}
 """The fields that Talos allows in the `machine` and `cluster` sections of its main config document.
 
-Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file.
+Source: v1alpha1_types.go of Talos v1.13.9. A test compares this table with that file. v1.15.0 has the same fields.
 """
 
 _KINDS_BY_VERSION = {
@@ -50,19 +51,66 @@ _KINDS_BY_VERSION = {
         "KubeStaticPod KubeTalosAPIAccess Kubelet LVMLogicalVolume LVMVolumeGroup RAIDArray SecurityProfile Sysctl "
         "Sysfs UdevRules UnattendedInstall Veth"
     ),
+    Version(1, 15): (
+        "CPUPartition CPUScaling ContentLibrary DiskSMART EtcdCA EtcdMember InlineDataVolume "
+        "KubeAuthenticationWebhook MacVLAN NetworkLinkIngress SeccompProfile StaticEndpoints StoragePool VXLAN "
+        "VirtualMachine VirtualMachineProfile WorkloadResource"
+    ),
 }
 """The document kinds that each Talos version has added, without their suffix `Config`."""
 NEW_KINDS = {f"{name}Config": since for since, names in _KINDS_BY_VERSION.items() for name in names.split()}
 """The first Talos version of each document kind that is newer than v1.9.
 
-Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.14.0-rc.1.
+Source: the kinds registered in talos/pkg/machinery/config/types, up to v1.15.0.
 """
 NEW_KEYS: dict[tuple[str, ...], Version] = {
     ("machine", "install", "grubUseUKICmdline"): Version(1, 12),
     ("machine", "network", "kubespan", "filters", "excludeAdvertisedNetworks"): Version(1, 13),
     ("cluster", "network", "cni", "flannel", "kubeNetworkPoliciesEnabled"): Version(1, 13),
+    ("machine", "features", "trustdCheckExtKeyUsage"): Version(1, 15),
 }
-"""The first Talos version of each key of the main document that is newer than v1.9, up to v1.13."""
+"""The first Talos version of each key of the main document that is newer than v1.9, up to v1.15."""
+
+
+class MovedField(NamedTuple):
+    """A field of the main document that Talos rejects beside the document which has replaced it."""
+
+    path: str
+    kind: str
+    generated_since: Version | None = None
+    """The first talosVersion after `TESTED_TALOS` that generates the document, even without a patch."""
+    is_for_control_plane: bool = False  # whether it is generated only there
+    exception: str = ""  # a part of the field that belongs elsewhere
+
+
+_V1_14 = Version(1, 14)
+MOVED_ETCD = MovedField("cluster.etcd", "EtcdMemberConfig", Version(1, 15), is_for_control_plane=True)
+MOVED_FIELDS = (
+    MovedField("machine.network.hostname", "HostnameConfig"),
+    MovedField("machine.features.stableHostname", "HostnameConfig"),
+    MovedField("machine.install", "UnattendedInstallConfig"),
+    MovedField("machine.network.nameservers", "ResolverConfig", _V1_14),
+    MovedField("machine.network.searchDomains", "ResolverConfig", _V1_14),
+    MovedField("machine.kubelet", "KubeletConfig", _V1_14, exception="its nodeIP into a KubeNodeConfig"),
+    MovedField("machine.nodeLabels", "KubeNodeConfig", _V1_14),
+    MovedField("machine.nodeAnnotations", "KubeNodeConfig", _V1_14),
+    MovedField("machine.nodeTaints", "KubeNodeConfig", _V1_14),
+    MovedField("machine.features.kubePrism", "KubePrismConfig", _V1_14),
+    MovedField("cluster.allowSchedulingOnControlPlanes", "KubeNodeConfig", _V1_14),
+    MovedField("cluster.allowSchedulingOnMasters", "KubeNodeConfig", _V1_14),
+    MovedField("cluster.discovery", "DiscoveryServiceConfig", _V1_14),
+    MovedField("cluster.network", "KubeNetworkConfig", _V1_14),
+    MovedField("cluster.apiServer", "KubeAPIServerConfig", _V1_14, is_for_control_plane=True),
+    MovedField("cluster.controllerManager", "KubeControllerManagerConfig", _V1_14, is_for_control_plane=True),
+    MovedField("cluster.scheduler", "KubeSchedulerConfig", _V1_14, is_for_control_plane=True),
+    MovedField("cluster.proxy", "KubeProxyConfig", _V1_14, is_for_control_plane=True),
+    MovedField("cluster.coreDNS", "KubeCoreDNSConfig", _V1_14, is_for_control_plane=True),
+    MOVED_ETCD,
+)
+"""The moved fields that patches commonly set. talosctl knows the others.
+
+Sources: V1Alpha1ConflictValidate in talos/pkg/machinery/config/types, and config/generate, of v1.15.0.
+"""
 
 PROVIDER_IMAGE = "cluster-api-talos-controller"
 COMMUNITY_OWNER = "sidero-community/"

@@ -22,6 +22,7 @@ _BUILT_IN_CHECKS: tuple[RenderingCheck, ...] = (
     checks.wrong_machine_type,
     conflicts.json6902_on_several_documents,
     conflicts.conflicting_documents,
+    conflicts.etcd_document_too_early,
     conflicts.hostname_beside_auto,
     installer.kernel_arguments,
     files.unwritable_file,

@@ -4,8 +4,9 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any
 
+from guards.shared.releases import TALOS
 from tests.guards.judge.kubeadm_pools import joining
-from tests.support.talos.samples import DISK, FAILING, LINK, Spec, operations, strategic
+from tests.support.talos.samples import DISK, FAILING, LINK, Spec, document, operations, strategic
 
 BEFORE = "v1.34.1"
 """The version of every machine before the commit."""
@@ -74,7 +75,12 @@ COMMITS = (
     Commit("kubernetes_too_old", talos=strategic(talos="v1.14"), version="v1.31.0", on_control_plane=False),
     Commit("kubernetes_too_new", talos=installer("v1.10.9", "v1.10")),
     Commit("kubernetes_too_new", "warning", strategic(talos="v1.10")),
-    Commit("unknown_talos", "not checked", strategic(talos="v1.14")),
+    Commit("unknown_talos", "not checked", strategic(talos=TALOS.newest.add_minors(1).tag)),
+    Commit(
+        "etcd_document_too_early",
+        talos=strategic(document("EtcdMemberConfig", "extraArgs: {}")),
+        on_control_plane=True,
+    ),
     Commit("talos_older_than_its_configuration", talos=installer("v1.11.5")),
     Commit("installer_beside_the_factory", "warning", installer("v1.12.6") | {"imageFactory": {"bootloader": "grub"}}),
     metal3("os_image", "error", "withdrawn.raw", seen_by=RUN),

@@ -120,6 +120,21 @@ def test_files_give_only_a_warning(before: str, new: str, level: str) -> None:
     assert levels(successor(config=config(new), before_change=successor(config=config(before))), RULE) == level
 
 
+@pytest.mark.parametrize(("tag", "level"), [("v3.6.12", "error"), ("v3.7.5", "")])
+def test_a_pin_in_the_document_of_talos_1_15_counts(tag: str, level: str) -> None:
+    pinned = {"apiVersion": "v1alpha1", "kind": "EtcdMemberConfig", "image": f"registry.k8s.io/etcd:{tag}"}
+    machine = successor(
+        config=talos(installer("v1.15.0"), pinned, contract="v1.15"), members=(Member("v1.15.0", None),)
+    )
+    assert levels(machine, RULE) == level
+
+
+def test_talos_1_15_can_go_back_to_1_14_which_has_the_same_etcd() -> None:
+    assert levels(joining("v1.14.9", "v1.15.0 v1.15.0"), RULE) == ""
+    assert levels(joining("v1.13.9", "v1.15.0 v1.15.0"), RULE) == "error"
+    assert levels(joining("v1.13.9", "v1.15.0+v3.6.12 v1.15.0+v3.6.12"), RULE) == ""
+
+
 @pytest.mark.parametrize("minor", [minor for _, minor in TALOS_RELEASES])
 def test_the_table_has_each_release_of_talos(minor: int) -> None:
     assert levels(joining(f"v1.{minor}.0", "v1.2.0 v1.2.0"), RULE) == ""

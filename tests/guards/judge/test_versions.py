@@ -78,7 +78,7 @@ def test_talos_must_support_the_kubernetes_version(version: str, config: Any, to
         ("v1.45.0", talos(installer("v2.0.0", FACTORY)), "", ["Talos v2.0 supports"]),
         ("v1.35.0", talos(installer("v2.0.0", "registry.example/our-os")), "", []),
         ("v1.35.0", talos(installer("v1.1.2"), contract="v1.1"), "", ["Talos v1.1 supports"]),
-        ("v1.35.0", talos(contract="v1.14"), "", ["configuration for Talos v1.14"]),
+        ("v1.35.0", talos(contract="v1.15"), "", []),
         ("v1.45.0", talos(contract="v1.16"), "", ["Talos v1.16 supports", "configuration for Talos v1.16"]),
     ],
 )
@@ -89,10 +89,13 @@ def test_talos_that_a_table_lacks_is_not_checked(version: str, config: Any, refu
         assert (finding.level, subject in finding.text) == ("not checked", True)
 
 
-@pytest.mark.parametrize(("version", "level"), [("v1.12.6", "not checked"), ("v1.14.0", "")])
+@pytest.mark.parametrize(("version", "level"), [("v1.15.0", "not checked"), ("v1.16.0", "")])
 def test_talosctl_checks_a_newer_configuration_only_if_it_is_as_new(version: str, level: str) -> None:
     talosctl: Any = SimpleNamespace(version=version)
-    machine = successor(config=talos(contract="v1.14"), capabilities=Capabilities(get_talosctl=lambda: talosctl))
+    machine = successor(
+        config=talos(installer("v1.15.0", FACTORY), contract="v1.16"),
+        capabilities=Capabilities(get_talosctl=lambda: talosctl),
+    )
     assert levels(machine, "unknown_talos") == level
 
 
@@ -119,6 +122,7 @@ def test_the_installer_is_only_a_hint_where_the_provider_writes_a_disk_image(nam
         ("v1.12", "v1.11.5", "error"),
         ("v1.13", "v1.12.6", "warning"),
         ("v1.14", "v1.13.9", "error"),
+        ("v1.15", "v1.14.9", "error"),
     ],
 )
 def test_talos_must_be_able_to_read_the_generated_configuration(contract: str, tag: str, level: str) -> None:

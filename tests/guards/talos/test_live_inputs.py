@@ -136,7 +136,7 @@ def test_document_that_the_installed_provider_cannot_parse_fails(namespace: str,
     ("namespace", "release", "talos", "expected"),
     [
         ("cabpt-system", "v0.6.12", "v1.13.9", []),
-        ("cabpt-system", "v0.6.13", "v1.13.9", [Status.FAILED, Status.SKIPPED]),
+        ("cabpt-system", "v0.6.13", "v1.13.9", [Status.FAILED]),
         ("talos-bootstrap-system", "v0.6.12", "v1.11.6", [Status.FAILED]),
         ("elsewhere", "v0.6.12", "v1.13.9", [Status.SKIPPED]),
     ],

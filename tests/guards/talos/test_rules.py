@@ -164,6 +164,21 @@ def test_provider_is_known_by_its_tag(tag: str, talos: Any) -> None:
 
 
 @pytest.mark.parametrize(
+    ("owner", "tag", "talos"),
+    [
+        ("siderolabs", "v0.6.13", (1, 14)),
+        ("siderolabs", "v0.7.0", (1, 15)),
+        ("sidero-community", "v0.7.0", (1, 13)),
+        ("sidero-community", "v0.13.0", (1, 14)),
+        ("siderolabs", "v0.7.1", None),  # only the community has released that number
+        ("sidero-community", "v0.99.0", None),
+    ],
+)
+def test_one_bootstrap_provider_is_never_taken_for_the_other(owner: str, tag: str, talos: Any) -> None:
+    assert find_provider_talos(find_provider_releases([f"ghcr.io/{owner}/cluster-api-talos-controller:{tag}"])) == talos
+
+
+@pytest.mark.parametrize(
     ("spec", "of_class", "servers", "expected"),
     [
         (strategic(), JSON_DISK, [{}], [("json6902_on_several_documents", "ServerClass a")]),

@@ -112,7 +112,7 @@ def test_invalid_patch_is_reported_with_its_file_and_line(patch: str, mistake: s
 
 def test_patch_is_validated_against_its_pools_talos_version() -> None:
     patch = {"strategicPatches": [{"machine": {"fresh": {}}}]}
-    assert len(pools({"talosVersion": "v1.14"}, patch)) == 2, "a later one may have more fields"
+    assert len(pools({"talosVersion": "v1.99"}, patch)) == 2, "a later one may have more fields"
     text = f"{POOL}    - machine: {{fresh: 1}}\n    talosVersion: v1.13"
     assert read(text, Path("/"))[1] == ["f:4: unknown key machine.fresh; the closest is features"]
 

@@ -70,7 +70,9 @@ def test_invalid_patch_is_reported_with_line_and_expected_value(text: str, expec
     assert said(text) == expected
 
 
-@pytest.mark.parametrize(("talos", "known"), [("v1.12", True), ("v1.13.9", True), ("", True), ("v1.14", False)])
+@pytest.mark.parametrize(
+    ("talos", "known"), [("v1.12", True), ("v1.13.9", True), ("", True), ("v1.15", True), ("v1.99", False)]
+)
 def test_unknown_fields_are_not_reported_for_a_newer_talos_version(talos: str, known: bool) -> None:
     """Unknown top-level sections are still reported for a newer Talos version."""
     assert [line for line, _ in said("machine:\n  fresh: {}\nspec: {}", talos)] == ([2, 3] if known else [3])
