@@ -48,6 +48,14 @@ def test_install_lists_all_upgrades_in_order_and_changes_nothing(
     assert {request.split()[0] for request in cluster.seen if "/selfsubjectaccessreviews" not in request} == {"GET"}
 
 
+@pytest.mark.parametrize("version", ["3.7.18", "4.1.2", "4.99.0"])
+def test_a_warning_about_argo_does_not_stop_install(install: Run, cluster: Installation, version: str) -> None:
+    running(cluster, workflow=version)
+    result = install("--no-apply", "--yes")
+    assert result.exit_code == 0, result.stderr
+    assert "[argo-workflows]" in result.stderr
+
+
 def test_init_lists_the_same_upgrades(run: Run, cluster: Installation) -> None:
     running(cluster, **OLD)
     assert_in_order(run("init", *IMAGE).stderr)

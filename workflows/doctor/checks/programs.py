@@ -87,11 +87,9 @@ def _advised_argo(version: Version) -> Version:
 
 
 def _upgrade_advice(component: Component, version: Version, oldest: Version) -> str:
-    if component is ARGO_WORKFLOWS:
-        advised = _advised_argo(version)
-        return f"Upgrade {component.name} from {version} to at least {oldest}. {advised} has all known security fixes."
     if component is not CLUSTER_API:
-        return f"Upgrade {component.name} from {version} to {oldest} or a later patch."
+        fixes = f" {_advised_argo(version)} has all known security fixes." if component is ARGO_WORKFLOWS else ""
+        return f"Upgrade {component.name} from {version} to {oldest} or a later patch.{fixes}"
 
     required = oldest.minor
     furthest = version.add_minors(_MAX_MINORS_PER_UPGRADE)
