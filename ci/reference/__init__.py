@@ -10,6 +10,7 @@ from ci.reference.configuration import config_reference
 from ci.reference.examples import ROOT, example_index
 from ci.reference.exit_codes import exit_code_table
 from ci.reference.python_api import python_api
+from ci.reference.releases import known_releases, requirements
 from ci.reference.tags import rule_reference
 from guards.shared.argo.hooks import HOOK_INPUTS
 from workflows import site
@@ -56,6 +57,8 @@ PAGES: dict[str, Callable[[str], str]] = {
     "docs/README.md": index,
     "docs/rules.md": lambda _: rule_reference(),
     "docs/examples.md": lambda _: example_index(),
+    "docs/install.md": requirements,
+    "docs/compatibility.md": known_releases,
     "docs/hooks.md": hooks,
     "docs/cli.md": cli,
     "docs/configuration.md": lambda page: _with_start(page, config_reference()),

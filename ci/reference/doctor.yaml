@@ -3,7 +3,7 @@ accounts:
   means: The orchestrator's ServiceAccounts exist, and have the permissions that `export` gives them.
   do: Install again.
 admission-gate:
-  means: The gate is installed, and rejects a test request. It needs Kubernetes 1.30 or newer on the management cluster.
+  means: The gate is installed, and rejects a test request. It needs a [supported Kubernetes](install.md#requirements) on the management cluster.
   do: Run the printed command, or install again. **Until this passes, a change may replace machines without permits.**
 argo-defaults:
   means: No [setting of Argo's workflow controller](compatibility.md#argo-workflows) changes the result of a run, or deletes
@@ -11,7 +11,7 @@ argo-defaults:
   do: Change the named setting in the controller's ConfigMap, or in its Helm values.
 argo-events:
   means: Argo Events, which starts a run when a control plane changes, is ready and has a [supported version](install.md#requirements).
-    A minor release that is newer than the tested one gets a warning.
+    A release that is [not known](compatibility.md#known-releases) gets a warning.
   do: Install or upgrade it. Or set `events.enabled` to `false`, and submit runs yourself.
 argo-instance:
   means: The installed WorkflowTemplate, Sensor and CronWorkflow have the instance ID from `argo.instanceID`. Argo ignores objects with
@@ -19,11 +19,12 @@ argo-instance:
   do: Install again.
 argo-workflows:
   means: Argo Workflows has a [supported version](install.md#requirements), and its controller runs the Workflows of `argo.namespace` and
-    `argo.instanceID`. A minor release that is newer than the tested ones gets a warning.
+    `argo.instanceID`. A release gets a warning if it is [not known](compatibility.md#known-releases), lacks a known security fix,
+    or is no longer maintained.
   do: Correct those two keys. If Argo is too old, [upgrade it](migrating.md#upgrade-the-controllers).
 cluster-api:
-  means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements). A minor release that is newer than
-    the tested one gets a warning.
+  means: Cluster API's core controller is ready, and has a [supported version](install.md#requirements). A release that is
+    [not known](compatibility.md#known-releases) gets a warning.
   do: Check its pod, or [upgrade it](migrating.md#upgrade-the-controllers). **A restarted controller can continue a stalled rollout.**
 backstop:
   means: The [backstop](unattended.md#the-backstop) checks the clusters between runs. It is on by default.
