@@ -22,11 +22,12 @@ from collections.abc import Iterable
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
+from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.capi.control_planes.identity import UNCLEAR_PROVIDER_HINT, find_foreign_hook
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.messages.cli_hints import INSTALL_HINT
+from guards.shared.releases import Component
 from workflows.holding.evidence import APPLY_HINT, UPGRADE_HINT, GatedPool, GateEvidence, GateGap
 
 
@@ -121,7 +122,7 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
         return GateGap(pool, doubt, UNCLEAR_PROVIDER_HINT)
     if isinstance(adapter.gate, DeleteGate):
         return _delete_gate_gap(pool, adapter.gate.hook, evidence)
-    return _annotation_gate_gap(pool, adapter.gate, evidence)
+    return _annotation_gate_gap(pool, adapter.component, evidence)
 
 
 def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> GateGap | None:
@@ -144,18 +145,14 @@ def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gate
     return None
 
 
-def _annotation_gate_gap(pool: GatedPool, gate: AnnotationGate, evidence: GateEvidence) -> GateGap | None:
-    """Return the gap of an annotation gate. Only some releases write `etcd-leaving` before they act."""
-    oldest, first_unknown = gate.releases
-    for controller in evidence.controllers:
-        version = controller.version
-        if version is None:
-            continue
-        if version < oldest:
-            return _outdated_provider_gap(pool, installed=str(version), required=str(oldest))
-        if version >= first_unknown:
-            cause = f"provider {version} is not known to set etcd-leaving first; known: up to {gate.newest_release}"
-            return GateGap(pool, cause, "upgrade capi-rollout, or run a known release (docs/providers.md)")
+def _annotation_gate_gap(pool: GatedPool, component: Component, evidence: GateEvidence) -> GateGap | None:
+    """Return the gap of an annotation gate. Only the known lines are sure to write `etcd-leaving` before they act."""
+    for version in filter(None, (controller.version for controller in evidence.controllers)):
+        if required := component.required_upgrade(version):
+            return _outdated_provider_gap(pool, installed=str(version), required=str(required))
+        if component.is_newer(version.minor):
+            fix = "upgrade capi-rollout, or run a known release (docs/compatibility.md#known-releases)"
+            return GateGap(pool, component.describe_unknown(version), fix)
     return None
 
 

@@ -77,20 +77,17 @@ def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, 
     """Yield a row for each controller of a provider that has no known gap.
 
     A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is
-    a pass if that value is known, and a warning otherwise.
+    a pass if that value and the release are known, and a warning otherwise.
     """
     if not controllers:
         yield warning_row(f"no Deployment runs {adapter.image}; it may not be gated")
     for controller in controllers:
-        if isinstance(adapter.gate, DeleteGate) and controller.service_account:
+        if controller.version and adapter.component.is_newer(controller.version):
+            yield warning_row(adapter.component.describe_unknown(controller.version))
+        elif isinstance(adapter.gate, DeleteGate) and controller.service_account:
             yield good(f"{controller.name} runs as {controller.service_account}")
         elif isinstance(adapter.gate, DeleteGate):
             yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
-        elif adapter.gate and controller.version and controller.version > adapter.gate.newest_release:
-            yield warning_row(
-                f"not checked: whether {adapter.kind} provider {controller.version} can be gated; "
-                f"this release knows it up to {adapter.gate.newest_release}"
-            )
         elif controller.version:
             yield good(f"{adapter.kind} provider {controller.version}")
         else:

@@ -15,8 +15,8 @@ from guards.kube.capi.conditions import MISSING_CONDITION, Condition
 from guards.kube.capi.fingerprints import Fingerprints
 from guards.kube.capi.templates import INFRASTRUCTURE, VERSION, ReplacingField
 from guards.kube.ports import Object
+from guards.shared.releases import Component
 from guards.shared.values import MachineDeletion, Ready, Reference
-from guards.shared.versions import Version
 
 Path = tuple[str, ...]  # the keys that lead to a field, such as `("spec", "version")`
 
@@ -26,11 +26,8 @@ class AnnotationGate:
     """Describes how to gate a control-plane provider that annotates a Machine as the first step of removing it.
 
     The annotation, `etcd-leaving`, announces that the Machine will leave etcd. The admission policy blocks the removal
-    by rejecting that write.
+    by rejecting that write. Only the lines of the adapter's `component` are known to set it first.
     """
-
-    releases: tuple[Version, Version]  # those known to set the annotation first; the upper bound is exclusive
-    newest_release: Version  # in that range; a later patch is gated too, but reported as not checked
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +135,7 @@ class Adapter(ABC):
     """The base class of adapters, each of which reads one provider's control plane at one API version."""
 
     provider: str  # its `controlPlaneProvider` in rollout.yaml; several API versions may share one
+    component: Component  # its known releases
     finalizer: str = ""  # that the provider puts on a control plane; needed only if providers share the kind
     kind: Kind  # of the control plane, with exactly one API version
     bootstrap: Kind  # of a Machine's bootstrap configuration, such as TalosConfig

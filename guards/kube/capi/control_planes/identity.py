@@ -18,6 +18,7 @@ from guards.kube.fields import describe_object, get_str, get_str_list, require_s
 from guards.kube.ports import Object
 
 UNCLEAR_PROVIDER_HINT = "see docs/providers.md#which-talos-provider-runs"
+_UNCLEAR = "its provider is unclear"
 
 
 class Identity(NamedTuple):
@@ -36,19 +37,18 @@ def identify(control_plane: Object) -> Identity:
         raise Malformed(f"{describe_object(control_plane)}: no adapter reads this kind at {version}")
 
     finalizers = get_str_list(control_plane, "metadata", "finalizers")
-    known = {adapter.finalizer: adapter.provider for adapter in registry.adapters_for_kind(kind) if adapter.finalizer}
-    seen = {finalizer: provider for finalizer, provider in known.items() if finalizer in finalizers}
-    matching = [adapter for adapter in readers if adapter.finalizer in seen]
-    if (len(seen) == 1 and matching) or (not seen and len(readers) == 1):
-        return Identity((matching or readers)[0])
-
+    providers = {adapter.finalizer: adapter for adapter in registry.adapters_for_kind(kind) if adapter.finalizer}
+    seen = [adapter for finalizer, adapter in providers.items() if finalizer in finalizers]
+    if len(seen) > 1:
+        return Identity(readers[-1], f"{_UNCLEAR}: it has both of the finalizers {_describe(seen)}")
     if not seen:
-        observation = f"it has neither of the finalizers {_describe(known)}, as if no provider had reconciled it"
-    elif len(seen) > 1:
-        observation = f"it has both of the finalizers {_describe(seen)}"
-    else:
-        observation = f"it has the finalizer {_describe(seen)}, but no known release of that provider stores {version}"
-    return Identity(readers[-1], f"its provider is unclear: {observation}")
+        doubt = f"{_UNCLEAR}: it has neither of the finalizers {_describe(providers.values())}"
+        return Identity(readers[-1], doubt if len(readers) > 1 else "")
+
+    for reader in readers:
+        if reader.provider == seen[0].provider:
+            return Identity(reader)
+    return Identity(readers[-1], seen[0].component.describe_unknown(f"with {kind} {version}"))
 
 
 def find_control_plane(
@@ -77,11 +77,11 @@ def find_foreign_hook(adapter: Adapter, annotation_keys_by_machine: Mapping[str,
             continue
         if names := [name for name, keys in annotation_keys_by_machine.items() if other.gate.hook in keys]:
             return (
-                f"its provider is unclear: it appears to be {adapter.provider}, but {other.provider} has put the "
+                f"{_UNCLEAR}: it appears to be {adapter.provider}, but {other.provider} has put the "
                 f"annotation {other.gate.hook} on {', '.join(names)}"
             )
     return ""
 
 
-def _describe(providers_by_finalizer: Mapping[str, str]) -> str:
-    return " and ".join(f"{finalizer} ({provider})" for finalizer, provider in providers_by_finalizer.items())
+def _describe(adapters: Iterable[Adapter]) -> str:
+    return " and ".join(f"{adapter.finalizer} ({adapter.provider})" for adapter in adapters)

@@ -36,6 +36,7 @@ from guards.kube.capi.fingerprints import kubeadm_config_hash
 from guards.kube.capi.templates import parse_reference
 from guards.kube.fields import get_dict, get_int, get_time, require_str
 from guards.kube.ports import Object
+from guards.shared import releases
 from guards.shared.values import Ready
 
 _ETCD_HEALTHY = "EtcdClusterHealthy"
@@ -110,6 +111,7 @@ class KubeadmAdapter(Adapter):
 
 KUBEADM = KubeadmAdapter(
     provider="kubeadm",
+    component=releases.CLUSTER_API,
     kind=Kind("KubeadmControlPlane", CONTROL_PLANE_GROUP, "kubeadmcontrolplanes", ("v1beta2",)),
     bootstrap=Kind("KubeadmConfig", BOOTSTRAP_GROUP, "kubeadmconfigs", _BOOTSTRAP_VERSIONS),
     bootstrap_template=Kind("KubeadmConfigTemplate", BOOTSTRAP_GROUP, "kubeadmconfigtemplates", _BOOTSTRAP_VERSIONS),

@@ -22,9 +22,9 @@ from guards.kube.capi.fingerprints import (
 from guards.kube.capi.templates import describe_mismatch, parse_reference
 from guards.kube.fields import get_dict, get_int, get_list, get_str, require_str
 from guards.kube.ports import Object
+from guards.shared import releases
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
-from guards.shared.versions import Version
 
 MACHINE_TEMPLATE_REFERENCE = ("spec", "machineTemplate", "spec", "infrastructureRef")
 """Where the API versions after v1alpha3 refer to the infrastructure template."""
@@ -98,6 +98,7 @@ class TalosAdapter(Adapter):
 
 TALOS = TalosAdapter(
     provider="talos",
+    component=releases.TALOS_CONTROL_PLANE,
     finalizer="talos.controlplane.cluster.x-k8s.io",
     kind=TALOS_CONTROL_PLANE,
     bootstrap=TALOS_CONFIG,
@@ -108,7 +109,7 @@ TALOS = TalosAdapter(
     config_path=_CONFIG_PATH,
     immutable_bootstrap=True,
     image="cluster-api-control-plane-talos-controller",
-    gate=AnnotationGate(releases=(Version(0, 5, 13), Version(0, 7, 0)), newest_release=Version(0, 6, 0)),
+    gate=AnnotationGate(),
     remediable=True,
     backs_off=False,
     event="tcp",

@@ -16,6 +16,7 @@ from operator import attrgetter
 from guards.kube.access import EVENT, Kind
 from guards.kube.capi.control_planes.adapter import Assessment, ControlPlane, ControlPlaneMachine, DeleteGate
 from guards.kube.capi.control_planes.talos import MACHINE_TEMPLATE_REFERENCE, TALOS, TalosAdapter, at_version
+from guards.shared import releases
 from guards.shared.values import DeletionStage, MachineDeletion
 
 CLEANUP_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
@@ -54,6 +55,7 @@ class TalosCommunityAdapter(TalosAdapter):
 
 TALOS_COMMUNITY = TalosCommunityAdapter(
     provider="talos-community",
+    component=releases.COMMUNITY_CONTROL_PLANE,
     finalizer=f"{TALOS.finalizer}/finalizer",
     kind=at_version(TALOS.kind, "v1beta1"),
     bootstrap=at_version(TALOS.bootstrap, "v1beta1"),
