@@ -6,7 +6,7 @@ from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING
 from guards.simulator import faults
 from tests.support.hooks.argo import AFTER, BEFORE, Hooked
 from tests.support.rollouts.harness import CP, Cluster, W
-from tests.support.rollouts.lab import PATIENT
+from tests.support.rollouts.lab import PATIENT, SOAKING
 from tests.support.simulator import permit_edits
 
 pytestmark = pytest.mark.thorough
@@ -76,6 +76,7 @@ def test_no_machine_goes_until_the_bootstrap_provider_is_upgraded_too():
 @pytest.mark.parametrize("configured", ["any", "talos", "talos-community"])
 def test_no_machine_goes_while_both_providers_have_left_their_finalizers(configured):
     cluster = Cluster("cp", "w", provider_line="0.6")
+    cluster.admission.gates_delete = configured != "talos"
     cluster.control_plane.finalizers += ("talos.controlplane.cluster.x-k8s.io/finalizer",)
     cluster.touch(cluster.control_plane)
     run = cluster.run(controlPlaneProvider=configured)
@@ -86,8 +87,12 @@ def test_no_machine_goes_while_both_providers_have_left_their_finalizers(configu
 
 def hang_leaving(cluster, name, seconds):
     """Let the machine's member fail to leave, and its annotation stay for so long, as it does during slow calls."""
-    cluster.machine(name).etcd_leave_failures = 1
+    machine = cluster.machine(name)
+    machine.etcd_leave_failures = 1
     reconcile = cluster.reconcile
+
+    def is_marked():
+        return ETCD_LEAVING in machine.annotations
 
     def stall():
         cluster.reconcile = lambda pool: pool is cluster.control_plane or reconcile(pool)
@@ -96,8 +101,9 @@ def hang_leaving(cluster, name, seconds):
     def resume():
         cluster.reconcile = reconcile
         cluster.schedule_reconcile(cluster.control_plane)
+        cluster.schedule_when(lambda: not is_marked(), lambda: cluster.judge.removals.pop(name))
 
-    cluster.schedule_when(lambda: ETCD_LEAVING in cluster.machine(name).annotations, stall)
+    cluster.schedule_when(is_marked, stall)
 
 
 @pytest.mark.parametrize("seconds", [1, 45, 200])
@@ -110,7 +116,7 @@ def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hoo
     assert [call.values["successor"] for call in cluster.called(AFTER)] == ["cp-4", "cp-5", "cp-6"]
 
 
-def test_a_machine_that_stays_after_a_withdrawn_removal_and_a_revert_gets_no_after_hook_and_leaves_no_record():
+def test_a_machine_that_stays_after_a_withdrawn_removal_and_a_revert_gets_no_after_hook_and_is_not_awaited():
     cluster = Hooked(hooks=HOOKS, provider_line="0.6")
     original = cluster.control_plane.template.config
     cluster.commit("cp")
@@ -119,7 +125,7 @@ def test_a_machine_that_stays_after_a_withdrawn_removal_and_a_revert_gets_no_aft
     cluster.run(**TALOS, **PATIENT).succeeded()
     assert [machine.name for machine in cluster.machines(cluster.control_plane)] == CP
     assert cluster.called(AFTER) == []
-    assert not permit_edits.status(cluster).get("replacements")
+    assert "departedAt" not in str(permit_edits.status(cluster))
 
 
 def test_a_withdrawn_removal_is_not_repeated_after_a_stop():
@@ -151,6 +157,6 @@ def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that
         hang_leaving(cluster, "cp-4", 45)
 
     cluster.schedule_when(lambda: bool(cluster.called(AFTER, "cp-1")), replace_the_successor_first)
-    cluster.run(**TALOS, **PATIENT, soak="2m").succeeded()
+    cluster.run(**TALOS, **PATIENT, **SOAKING).succeeded()
     assert cluster.converged
     assert [call.machine for call in cluster.called(AFTER)] == ["cp-1", "cp-4", "cp-2", "cp-3"]

@@ -94,6 +94,7 @@ class Scenario:
     @property
     def checked(self) -> bool:
         return self.copies > 0 and not self.unchecked
+
     provider_line: str = ""
 
     def undisturbed(self) -> Scenario:

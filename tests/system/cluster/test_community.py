@@ -3,7 +3,6 @@ CRDs.
 """
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -17,24 +16,24 @@ from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.simulator import etcd_faults
+from guards.simulator.controllers.control_plane import COMMUNITY_FINALIZER
 from tests.support.admission.case import LEAVING
 from tests.system.cluster.support.admission import Answer, path_of, until
 from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.community import (
-    METAL_MACHINES,
     STRICT,
     TALOS_KINDS,
     Lab,
     community_crds,
     crds_in,
-    stored_version,
+    management,
 )
 from tests.system.cluster.support.management import wait_for
-from tests.system.cluster.support.private_api import private_api
 
 pytestmark = pytest.mark.cluster("tools")
 
 Modules = Callable[[str], Path]
+CAPI_MODULE = f"{CAPI}@{pins()['CAPI_VERSION']}"
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 UPDATING = "in-place-updates.internal.cluster.x-k8s.io/update-in-progress"
 PROVIDER = "system:serviceaccount:cacppt-system:default"
@@ -47,26 +46,9 @@ IMAGE = {
 }
 
 
-@contextmanager
-def management(folder: Path, go_module: Modules, talos: dict[str, Object]) -> Iterator[Path]:
-    """Start a private API server with the Cluster API and Talos CRDs, and yield its kubeconfig.
-
-    KubeadmControlPlane is installed too: it makes the shared API group serve v1beta1 with any Talos provider.
-    """
-    capi = go_module(f"{CAPI}@{pins()['CAPI_VERSION']}")
-    kinds = ("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck")
-    core = crds_in(capi / "core/config/crd/bases", kinds, "v1beta2").values()
-    kubeadm = crds_in(capi / "controlplane/kubeadm/config/crd/bases", ["KubeadmControlPlane"], "v1beta2").values()
-    for each in core:
-        each["spec"]["versions"] = [stored_version(each)]
-    with private_api(folder) as kubeconfig:
-        Lab(kubeconfig).serve(*core, *kubeadm, METAL_MACHINES, *talos.values())
-        yield kubeconfig
-
-
 @pytest.fixture(scope="module")
 def kubeconfig(tmp_path_factory: pytest.TempPathFactory, go_module: Modules) -> Iterator[Path]:
-    with management(tmp_path_factory.mktemp("community"), go_module, community_crds()) as path:
+    with management(tmp_path_factory.mktemp("community"), go_module(CAPI_MODULE), community_crds()) as path:
         yield path
 
 
@@ -197,7 +179,7 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
     for part, pin, kinds in (("control-plane", "CACPPT", TALOS_KINDS[:1]), ("bootstrap", "CABPT", TALOS_KINDS[1:])):
         module = go_module(f"{SIDERO}-{part}-provider-talos@{pins()[f'{pin}_VERSION']}")
         older |= crds_in(module / "config/crd/bases", kinds, "v1alpha3")
-    with management(tmp_path, go_module, older) as kubeconfig:
+    with management(tmp_path, go_module(CAPI_MODULE), older) as kubeconfig:
         lab = Lab(kubeconfig)
         world = lab.simulated("talos")
         lab.store(world)
@@ -212,7 +194,10 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
             manifest = lab.exported("talos-control-plane.yaml")
             stored = wait_for("v1beta1", lambda: lab.send("GET", path_of(manifest)).body.get("spec"))
             stored["controlPlaneConfig"]["controlplane"]["imageFactory"] = IMAGE
-            change = {"spec": stored | {"machineTemplate": manifest["spec"]["machineTemplate"]}}
+            change = {
+                "metadata": {"finalizers": [COMMUNITY_FINALIZER]},
+                "spec": stored | {"machineTemplate": manifest["spec"]["machineTemplate"]},
+            }
             until(partial(lab.send, "PATCH", path_of(manifest), change), 200)
             snapshot = watching.poll(watching.polled_kinds)
             assert snapshot.pools[0].provider == "talos-community"

@@ -18,16 +18,21 @@ def unhook_one_member(cluster):
     cluster.simulation.touch(machine)
 
 
+def switch_to_the_fork(cluster):
+    cluster.simulation.upgrade_provider()
+    cluster.simulation.advance(5)
+
+
 def remove_policy(cluster):
     cluster.remove("ValidatingAdmissionPolicy", "capi-rollout-gate")
     cluster.simulation.admission.has_binding = False  # the simulator does not read the stored policy
 
 
 CAUSES = {
-    "another provider": ("talos", lambda cluster: cluster.simulation.upgrade_provider()),
+    "another provider": ("talos", switch_to_the_fork),
     "another account": ("kubeadm", lambda cluster: cluster.provider_pod.update(serviceAccountName="moved")),
     "old release": ("talos", release("0.5.9")),
-    "new prerelease": ("talos", release("0.6.1-alpha.0")),
+    "new prerelease": ("talos", release("0.7.0-alpha.0")),
     "one member without the hook": ("kubeadm", unhook_one_member),
     "no policy": ("talos", remove_policy),
     "policy of another cluster": ("talos", policy_for(name="homelab-2")),

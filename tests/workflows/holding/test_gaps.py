@@ -81,7 +81,7 @@ LIVE = {
     "no such account": ("kubeadm", KUBEADM, lambda cluster: cluster.remove("Deployment", "cacppt")),
     "no hook": ("kubeadm", RIGHT, without_hooks),
     "too old": ("talos", {}, release("0.5.12")),
-    "too new": ("talos", {}, release("0.6.0")),
+    "too new": ("talos", {}, release("0.7.0")),
     "policy of another provider": ("kubeadm", RIGHT, policy_for(**TALOS)),
     "no provider, and the policy of one": ("talos-community", {}, policy_for(**TALOS)),
     "policy with an exemption": ("talos", {}, policy_for(exempt={"controlPlane": True})),

@@ -1,23 +1,24 @@
 """A namespace on a private API server with the Talos providers' CRDs. No controller runs: tests write every object."""
 
 import os
-from collections.abc import Iterable
-from contextlib import AbstractContextManager, closing
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 import yaml
 
-from guards.kube.access import CLUSTER, MACHINE
+from guards.kube.access import CLUSTER, MACHINE, pluralize_kind
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
-from guards.kube.capi.control_planes.registry import adapter_for_provider
+from guards.kube.capi.control_planes.registry import adapters_for_version
 from guards.simulator import LAB, Simulation
 from tests.support.site import without_safeguards
 from tests.system.cluster.support.admission import GROUP, Gate, path_of
 from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.management import wait_for
+from tests.system.cluster.support.private_api import private_api
 from workflows.exporter.overlay import render_overlay
 from workflows.manifests.admission import objects
 from workflows.manifests.metadata import RUNNER_ACCOUNT
@@ -27,22 +28,6 @@ CRDS = "CAPI_ROLLOUT_COMMUNITY_CRDS"
 TALOS_KINDS = ("TalosControlPlane", "TalosConfig", "TalosConfigTemplate")
 STRICT = [("fieldValidation", "Strict")]
 INFRASTRUCTURE = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
-METAL_MACHINES = yaml.safe_load("""
-apiVersion: apiextensions.k8s.io/v1
-kind: CustomResourceDefinition
-metadata: {name: metalmachines.infrastructure.cluster.x-k8s.io}
-spec:
-  group: infrastructure.cluster.x-k8s.io
-  names: {kind: MetalMachine, plural: metalmachines}
-  scope: Namespaced
-  versions:
-    - name: v1alpha3
-      served: true
-      storage: true
-      subresources: {status: {}}
-      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
-""")
-"""A schemaless MetalMachine CRD, which suffices because only the annotations of infrastructure machines are read."""
 
 
 def crds_in(folder: Path, kinds: Iterable[str], stored_at: str) -> dict[str, Object]:
@@ -68,10 +53,32 @@ def community_crds() -> dict[str, Object]:
     return crds_in(Path(os.environ[CRDS]), TALOS_KINDS, "v1beta1")
 
 
-class Lab(Gate):
-    """A test namespace with cluster `homelab` in enforce mode, configured for the community Talos providers."""
+def schemaless_crd(kind: str, group: str, *versions: str) -> Object:
+    """Return a CRD that accepts every field, and is stored at the last version."""
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    common = {"served": True, "subresources": {"status": {}}, "schema": schema}
+    plural = pluralize_kind(kind)
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "names": {"kind": kind, "plural": plural},
+            "scope": "Namespaced",
+            "versions": [common | {"name": name, "storage": name == versions[-1]} for name in versions],
+        },
+    }
 
-    def __init__(self, kubeconfig: Path, **defaults: object) -> None:
+
+METAL_MACHINES = schemaless_crd("MetalMachine", "infrastructure.cluster.x-k8s.io", "v1alpha3")
+"""It suffices, because only the annotations of infrastructure machines are read."""
+
+
+class Lab(Gate):
+    """A test namespace with cluster `homelab` in enforce mode, configured for one of the Talos providers."""
+
+    def __init__(self, kubeconfig: Path, provider: str = "talos-community", **defaults: object) -> None:
         super().__init__(SimpleNamespace(kubeconfig=kubeconfig), GROUP)
         self._kubeconfig, self._uids = kubeconfig, dict[str, str]()
         cluster = {"name": "homelab", "namespace": self.namespace, "overlay": "homelab"}
@@ -81,7 +88,7 @@ class Lab(Gate):
             "argo": {"namespace": self.namespace},
             "image": {"tag": "test"},
             "enforce": True,
-            "controlPlaneProvider": "talos-community",
+            "controlPlaneProvider": provider,
             "clusters": [cluster | pools | {"infrastructure": INFRASTRUCTURE}],
         }
         self.site = Site.model_validate(without_safeguards(config))
@@ -103,12 +110,13 @@ class Lab(Gate):
 
             wait_for(spec["names"]["kind"], listed, 60, 0.2)
 
-    def simulated(self, provider: str = "talos-community") -> Simulation:
-        return Simulation(timings=LAB, provider=provider, namespace=self.namespace, workers={})
+    def simulated(self, provider: str = "talos-community", line: str = "") -> Simulation:
+        return Simulation(timings=LAB, provider=provider, provider_line=line, namespace=self.namespace, workers={})
 
     def store(self, world: Simulation) -> None:
         """Write the simulator's objects with strict field validation, so that its field paths are checked too."""
-        adapter = adapter_for_provider(world.provider)
+        stored_at = world.talos_versions["TalosControlPlane"][-1]
+        adapter = adapters_for_version("TalosControlPlane", stored_at)[0]
         metal = world.discovered("infrastructure.cluster.x-k8s.io", "MetalMachine")
         for kind in (CLUSTER, adapter.kind, MACHINE, adapter.bootstrap, metal):
             for item in world.list(kind, self.namespace, "", lambda item: item):
@@ -130,3 +138,19 @@ class Lab(Gate):
         path = self._kubeconfig.with_name(self.namespace)
         path.write_text(yaml.safe_dump(config))
         return closing(Client(connect(str(path))))
+
+
+@contextmanager
+def management(folder: Path, capi: Path, talos: dict[str, Object]) -> Iterator[Path]:
+    """Start a private API server with the CRDs of Talos and of the Cluster API in `capi`, and yield its kubeconfig.
+
+    KubeadmControlPlane is installed too: it makes the shared API group serve v1beta1 with any Talos provider.
+    """
+    kinds = ("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck")
+    core = crds_in(capi / "core/config/crd/bases", kinds, "v1beta2").values()
+    kubeadm = crds_in(capi / "controlplane/kubeadm/config/crd/bases", ["KubeadmControlPlane"], "v1beta2").values()
+    for each in core:
+        each["spec"]["versions"] = [stored_version(each)]
+    with private_api(folder) as kubeconfig:
+        Lab(kubeconfig).serve(*core, *kubeadm, METAL_MACHINES, *talos.values())
+        yield kubeconfig

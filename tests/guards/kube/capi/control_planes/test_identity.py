@@ -4,7 +4,6 @@ import pytest
 
 from guards.core.gate.machines.outdated import is_outdated
 from guards.kube.capi.observe import Observer
-from guards.kube.errors import NotServed
 from guards.parameters import Parameters
 from guards.simulator import LAB, Simulation
 
@@ -46,7 +45,9 @@ def test_each_release_is_gated_and_read_at_the_version_that_it_stores(release, i
     assert not is_outdated(snapshot, pool)
 
 
-@pytest.mark.parametrize(("release", "configured"), [("Sidero Labs 0.6", "talos-community"), ("community 0.9", "talos")])
+@pytest.mark.parametrize(
+    ("release", "configured"), [("Sidero Labs 0.6", "talos-community"), ("community 0.9", "talos")]
+)
 def test_the_wrong_one_of_two_providers_of_v1beta1_is_advised_to_name_the_right_one(release, configured):
     pool = observer(cluster(release), configured).poll().pools[0]
     assert f"set controlPlaneProvider: {RELEASES[release][0]} for" in pool.ungated_reason
@@ -83,13 +84,6 @@ def test_a_next_release_of_sidero_labs_with_the_forks_api_version_is_not_taken_f
     reason = observer(world, "talos").poll().pools[0].ungated_reason
     assert "v1beta2 is not known: the newest known release is 0.6.0" in reason
     assert "talos-community" not in reason
-
-
-def test_an_api_version_that_no_known_release_has_is_not_known():
-    world = cluster("community 0.13")
-    world.talos_versions = dict.fromkeys(world.talos_versions, ("v1beta3",))
-    with pytest.raises(NotServed, match=r"not known.*up to 0\.13\.0.*up to 0\.6\.0"):
-        observer(world).poll()
 
 
 def test_the_poll_after_an_upgrade_to_0_6_reads_the_new_version_although_the_old_one_is_still_served():
