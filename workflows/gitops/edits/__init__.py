@@ -5,5 +5,5 @@
 - `effect` decides whether machines are replaced.
 
 The rules follow Cluster API 1.14 and the Talos providers. `scripts/cluster record edits` writes schemas.json, and
-records the real controllers' verdicts for the tests.
+records the real controllers' verdicts for the tests. `ci/talos_schemas.py` writes talos_schemas.yaml.
 """

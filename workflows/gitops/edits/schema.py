@@ -1,7 +1,8 @@
 """The CRD schemas of Cluster API and its providers: their defaults, and what they reject. No message quotes a value.
 
-`verify` has no API server to ask, so the schemas are bundled in `schemas.json`. The installed provider may be newer
-than they are.
+`verify` has no API server to ask, so the schemas are bundled in `schemas.json`, and those of the Talos providers in
+`talos_schemas.yaml`. The installed provider may be newer than they are. Where two providers have a kind and it is not
+known which one runs, the schema admits what either does.
 
 `validate_spec` walks a spec and its schema together. It checks each value's type, size and format, and descends only
 into a value that passes. A placeholder such as `${REPLICAS}` is skipped. Null fields are left to
@@ -13,10 +14,13 @@ import re
 from collections.abc import Iterator
 from datetime import datetime
 from difflib import get_close_matches
-from functools import cache
+from functools import cache, reduce
 from importlib.resources import files
 from typing import Any
 
+import yaml
+
+from guards.shared.yaml_reading import SAFE_LOADER
 from workflows.gitops.edits.values import FieldPath, dict_at, has_placeholder, list_at
 from workflows.gitops.edits.violations import AdmissionViolation
 
@@ -56,9 +60,57 @@ def _load_schemas() -> dict[str, dict[str, Schema]]:
     return by_kind
 
 
+@cache
+def _load_talos_schemas() -> dict[str, dict[str, dict[str, Schema]]]:
+    """Return the schema of each kind's spec, by kind, API version and provider."""
+    text = files(__package__).joinpath("talos_schemas.yaml").read_text()
+    schemas: dict[str, dict[str, dict[str, Schema]]] = yaml.load(text, SAFE_LOADER)  # noqa: S506
+    return schemas
+
+
+@cache
+def _schemas_by_version(kind: str, provider: str = "") -> dict[str, Schema]:
+    """Return a kind's schemas as one provider serves them. Without a `provider`, or where it has none, as any does."""
+    if not kind.startswith("Talos"):
+        return _load_schemas().get(kind, {})
+    return {
+        version: by_provider.get(provider) or reduce(_admit_either, by_provider.values())
+        for version, by_provider in _load_talos_schemas().get(kind, {}).items()
+    }
+
+
+def _admit_either(first: Schema, second: Schema) -> Schema:
+    """Return a schema with the fields of both, and only the constraints that they share."""
+    if not first or not second:
+        return first or second
+    merged = {key: value for key, value in first.items() if second.get(key) == value}
+    if "properties" in first and "properties" in second:
+        fields, others = first["properties"], second["properties"]
+        merged["properties"] = {key: _admit_either(fields.get(key, {}), others.get(key, {})) for key in fields | others}
+    return merged
+
+
 def get_spec_schema(kind: str, version: str) -> Schema:
     """Return the schema of a spec. Empty, which admits anything, if it is unknown."""
-    return _load_schemas().get(kind, {}).get(version, {})
+    return _schemas_by_version(kind).get(version, {})
+
+
+def find_fitting_providers(kind: str, version: str, spec: Any) -> tuple[str, ...]:
+    """Return the Talos providers that serve this API version of a kind, with each known field of the spec."""
+    providers = _load_talos_schemas().get(kind, {}).get(version, {})
+    return tuple(provider for provider in providers if not any(find_foreign_fields(kind, version, spec, provider)))
+
+
+def find_foreign_fields(kind: str, version: str, spec: Any, provider: str) -> Iterator[FieldPath]:
+    """Yield the fields of a spec that only another provider has at this API version."""
+
+    def walk(own: Schema, either: Schema, value: Any, path: FieldPath) -> Iterator[FieldPath]:
+        for key, child in dict_at(value).items():
+            if shared := dict_at(either, "properties", key):
+                field = dict_at(own, "properties", key)
+                yield from walk(field, shared, child, (*path, key)) if field else [(*path, key)]
+
+    return walk(_schemas_by_version(kind, provider).get(version, {}), get_spec_schema(kind, version), spec, ("spec",))
 
 
 def has_field(schema: Schema, path: FieldPath) -> bool:
@@ -99,7 +151,7 @@ def apply_schema_defaults(schema: Schema, value: Any, *, add_required: bool = Fa
 
 
 def validate_spec(kind: str, version: str, spec: Any) -> Iterator[AdmissionViolation]:
-    other_schemas = [schema for name, schema in _load_schemas().get(kind, {}).items() if name != version]
+    other_schemas = [schema for name, schema in _schemas_by_version(kind).items() if name != version]
     return _validate_value(get_spec_schema(kind, version), other_schemas, spec, ("spec",))
 
 

@@ -30,6 +30,15 @@ _VERSION_PATHS = {
 }
 _ROLLING_UPDATE = {"type": "RollingUpdate"}
 _DEFAULT_ROLLOUT = {"rollout": {"strategy": _ROLLING_UPDATE | {"rollingUpdate": {"maxSurge": 1}}}}
+_TALOS_CONFIG_PATHS = {
+    "TalosConfigTemplate": ("template", "spec"),
+    "TalosControlPlaneTemplate": ("template", "spec", "controlPlaneConfig"),
+}
+_TALOS_TEMPLATE_DEFAULTS = {
+    "rolloutStrategy": _DEFAULT_ROLLOUT["rollout"]["strategy"],
+    "remediation": {"maxRetry": 3, "retryPeriodSeconds": 300, "minHealthyPeriodSeconds": 3600},
+}
+"""What the webhook fills in before it compares two TalosControlPlaneTemplates. `remediation` is the community's."""
 _TEMPLATE_ROLLOUT_PATH = ("template", "spec", "rollout")
 _LABELS = {CLUSTER_LABEL: "any"}  # the webhook adds it; its value here stands in for the cluster's name
 _DEFAULT_SELECTOR = {"selector": {"matchLabels": _LABELS}, "template": {"metadata": {"labels": _LABELS}}}
@@ -86,8 +95,10 @@ def comparable_spec(manifest: Object, old: Object | None = None) -> dict[str, An
         spec = with_value(spec, KUBEADM_CONFIG_PATHS[manifest.kind], config)
     if manifest.kind == "KubeadmControlPlaneTemplate":
         spec = _with_template_rollout_defaults(spec, manifest.version, old)
-    if manifest.kind == "TalosConfigTemplate":
-        spec = with_value(spec, ("template", "spec"), normalize_talos_config(value_at(spec, "template", "spec")))
+    if manifest.kind == "TalosControlPlaneTemplate":
+        spec = with_defaults(spec, {"template": {"spec": _TALOS_TEMPLATE_DEFAULTS}})
+    if path := _TALOS_CONFIG_PATHS.get(manifest.kind):
+        spec = with_value(spec, path, normalize_talos_config(value_at(spec, *path)))
     return spec
 
 
@@ -116,7 +127,7 @@ def normalize_talos_config(config: Any) -> Any:
         if value is None:
             continue
         is_pointer = key in ("value", "imageFactory")  # Go keeps an empty value behind a pointer
-        if is_pointer or value not in ("", {}):
+        if is_pointer or value not in ("", {}, False):
             fields[key] = value
     return fields
 
