@@ -13,8 +13,8 @@ import yaml
 
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONFIG_TEMPLATE
+from guards.kube.capi.control_planes.registry import adapters_for_kind
 from guards.kube.capi.control_planes.talos import TALOS
-from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
 from guards.kube.capi.rows import deployment_strategy_path
 from guards.kube.capi.templates import (
     BOOTSTRAP,
@@ -185,8 +185,9 @@ def _parse_workers(manifest: Manifest, config: Manifest) -> _ExportedPool:
 
 
 def _parse_control_plane(manifest: Manifest) -> _ExportedPool:
-    # The two Talos providers keep the reference at different paths.
-    adapter = TALOS if get_dict(manifest, *TALOS.infrastructure_path) else TALOS_COMMUNITY
+    # The path of the reference depends on the API version, and not on the provider.
+    adapters = adapters_for_kind(TALOS.kind.name)
+    adapter = next((each for each in adapters if get_dict(manifest, *each.infrastructure_path)), TALOS)
     return _ExportedPool(
         replicas=get_replicas(manifest, "spec", "replicas"),
         strategy=get_dict(manifest, *TALOS.strategy_path),

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any
 
 from guards.kube.access import (
@@ -123,14 +123,12 @@ class Object:
 
     @cached_property
     def control_plane_adapter(self) -> Adapter | None:
-        """Return the provider-specific adapter if this object is a supported control plane, else None.
+        """Return the adapter that has the field paths of a supported control plane, and None for any other object.
 
-        For an unknown API version, return the adapter of the kind's preferred version.
+        Providers that share an API version share its paths. `clusters.providers` tells which one runs the object.
         """
-        adapters = [adapter for adapter in registry.adapters_for_kind(self.kind) if self.is_kind(adapter.kind)]
-        if not adapters:
-            return None
-        return registry.adapter_for_version(self.kind, self.version) or adapters[0]
+        adapters = registry.adapters_for_kind(self.kind)
+        return find_layout(self.kind, self.version) if adapters and self.is_kind(adapters[0].kind) else None
 
     @property
     def is_pool(self) -> bool:
@@ -186,6 +184,21 @@ class Object:
         """
         current_name = (self.namespace, self.name)
         return replace(self, root=root, former_names=(*self.former_names, current_name))
+
+
+@cache
+def adapters_of(kind: str) -> tuple[Adapter, ...]:
+    """Return the adapters that have a control plane or a template of this kind, newest API version first."""
+    return tuple(
+        adapter
+        for adapter in registry.ADAPTERS
+        if kind in (adapter.kind.name, adapter.template.name, adapter.bootstrap_template.name)
+    )
+
+
+def find_layout(kind: str, version: str) -> Adapter:
+    """Return an adapter with the field paths of a supported control plane. Any other version gets the newest."""
+    return (registry.adapters_for_version(kind, version) or registry.adapters_for_kind(kind))[0]
 
 
 def group_pairs[K, T](pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:

@@ -31,6 +31,7 @@ from workflows.gitops.accounting.model import Doubt, ObjectDiff, doubt_from_diff
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.providers import find_providers
 from workflows.gitops.clusters.references import declared_cluster_name, resolve_references
 from workflows.gitops.edits.effect import Effect, find_resume_effects
 from workflows.gitops.edits.schema import get_spec_schema, has_field
@@ -322,9 +323,12 @@ def _is_metadata_understood(resource: Object, path: FieldPath) -> bool:
 def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
     for pair in pair_with_base_objects(after, before):
-        (_, new), (_, old) = pair
+        (applier, new), (_, old) = pair
         if old.is_pool or old.is_kind(CLUSTER):
-            for doubt in (*_possible_rollouts(pair), *_possible_rejections(new, old)):
+            for doubt in (
+                *_possible_rollouts(pair),
+                *_possible_rejections(new, old, find_providers(after, applier, new)),
+            ):
                 yield replace(doubt, cluster_key=cluster_key_of(after, pair.after), is_always_reported=True), [new]
 
 
@@ -342,11 +346,11 @@ def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
             )
 
 
-def _possible_rejections(new: Object, old: Object) -> Iterator[Doubt]:
+def _possible_rejections(new: Object, old: Object, providers: tuple[str, ...]) -> Iterator[Doubt]:
     """Yield a doubt for each edit that a webhook may reject."""
     if any(check_moved_fields(new)):  # a rule reports the fields of another API version
         return
-    for violation in find_admission_violations(new, old):
+    for violation in find_admission_violations(new, old, providers):
         if not violation.is_certain:
             finding = report_admission_violation(new, violation)
             yield Doubt(

@@ -86,8 +86,7 @@ def find_bootstrap_releases(tree: Tree, applier: Applier) -> frozenset[str]:
     """Return the bootstrap provider's release, if the repository has its Deployment or pins it for the operator."""
     releases = set(find_provider_releases(_deployed_images(tree, applier)))
     for provider in _pinned_providers(tree, applier, "BootstrapProvider", "talos"):
-        source = provider.root.text("spec", "fetchConfig", "url") or provider.root.text("spec", "fetchConfig", "oci")
-        releases.add(name_provider_release(provider.root.text("spec", "version"), source))
+        releases.add(name_provider_release(provider.root.text("spec", "version"), _fetch_source(provider)))
     return frozenset(releases)
 
 
@@ -96,6 +95,18 @@ def find_provider_release(tree: Tree, applier: Applier) -> str:
     providers = _pinned_providers(tree, applier, "ControlPlaneProvider", "kubeadm")
     pinned = (provider.root.text("spec", "version") for provider in providers)
     return release_from_images(_deployed_images(tree, applier), pinned)
+
+
+def list_provider_sources(tree: Tree, applier: Applier, kind: str, name: str, image: str) -> Iterator[str]:
+    """Yield the images and URLs from which the repository installs a provider. `kind` is that of the operator."""
+    yield from (reference for reference in _deployed_images(tree, applier) if f"/{image}" in reference)
+    for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
+        if name in provider.name:
+            yield _fetch_source(provider)
+
+
+def _fetch_source(provider: Object) -> str:
+    return provider.root.text("spec", "fetchConfig", "url") or provider.root.text("spec", "fetchConfig", "oci")
 
 
 def _pinned_providers(tree: Tree, applier: Applier, kind: str, name: str) -> Iterator[Object]:

@@ -16,7 +16,6 @@ from collections.abc import Iterator
 
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, Kind
-from guards.kube.capi.control_planes import registry
 from guards.kube.capi.rows import deployment_strategy_path
 from guards.shared.located import SourceLocation, YamlNode, to_node
 from workflows.gitops.appliers.model import Applier
@@ -26,7 +25,7 @@ from workflows.gitops.clusters.references import (
     class_inline_templates,
     class_template_refs,
 )
-from workflows.gitops.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object
+from workflows.gitops.objects import CLUSTER_CLASS, CONTROL_PLANE_TEMPLATES, Object, find_layout
 from workflows.gitops.tree import Tree
 
 TOPOLOGY_PATH = ("spec", "topology")
@@ -157,9 +156,7 @@ def derive_control_plane(tree: Tree, applier: Applier, cluster: Object) -> Itera
 
     kind = CONTROL_PLANE_TEMPLATES[reference.kind]
     template = find_referenced_object(tree, applier, reference)
-    adapter = registry.adapter_for_version(kind, template.version) if template else None
-    if adapter is None:
-        adapter = registry.adapters_for_kind(kind)[0]  # assume the kind's preferred API version
+    adapter = find_layout(kind, template.version if template else "")
 
     strategy = _template_strategy(template, cluster_class, adapter.strategy_path)
     if strategy is None:

@@ -50,23 +50,38 @@ _LABEL_NAME = r"[A-Za-z0-9]([-\w.]{0,61}[A-Za-z0-9])?"
 _LABEL_KEY = rf"([a-z0-9]([-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_LABEL_NAME}"
 
 
-def find_admission_violations(manifest: Object, old: Object | None) -> list[AdmissionViolation]:
-    """Return why the API server rejects `manifest` when it is applied over `old`. Omit problems that `old` had."""
+def find_admission_violations(
+    manifest: Object, old: Object | None, providers: tuple[str, ...] = ()
+) -> list[AdmissionViolation]:
+    """Return why the API server rejects `manifest` when it is applied over `old`. Omit problems that `old` had.
+
+    `providers` are those that may serve its kind.
+    """
     has_rules = schema.get_spec_schema(manifest.kind, manifest.version) or manifest.is_machine_template
     if not is_cluster_api_object(manifest) or not has_rules:
         return []
     if old is None:
-        return list(_check_object(manifest))
+        return [*_check_object(manifest), *_check_foreign_fields(manifest, providers)]
     if old.plain_data == manifest.plain_data:
         return []
 
     old_violations = set(_check_object(old))
     violations = [violation for violation in _check_object(manifest, old) if violation not in old_violations]
+    violations += _check_foreign_fields(manifest, providers)
     if manifest.kind == "KubeadmControlPlane":
         violations += check_kubeadm_update(manifest, old)
     elif manifest.kind == "MachineDeployment":
         violations += _check_dropped_labels(manifest, old)
     return violations
+
+
+def _check_foreign_fields(manifest: Object, providers: tuple[str, ...]) -> Iterator[AdmissionViolation]:
+    """Yield the fields that the one known provider lacks. Like any unknown field, a newer release may have them."""
+    if len(providers) == 1:
+        spec = value_at(manifest.plain_data, "spec")
+        for path in schema.find_foreign_fields(manifest.kind, manifest.version, spec, providers[0]):
+            problem = f"is not a known field of the provider {providers[0]}, only of the other Talos provider"
+            yield AdmissionViolation(path, problem, is_certain=False)
 
 
 def _check_object(manifest: Object, old: Object | None = None) -> Iterator[AdmissionViolation]:

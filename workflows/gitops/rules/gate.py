@@ -13,17 +13,21 @@ the pool's.
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.kube.capi.control_planes import registry
 from guards.kube.errors import Malformed
 from guards.parameters import Scope
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL, permit_name, policy_name
+from guards.shared.releases import COMMUNITY_CONTROL_PLANE, TALOS_CONTROL_PLANE
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.exempt import find_run_parameters
 from workflows.gitops.clusters.pairs import find_cluster_name
+from workflows.gitops.clusters.providers import find_installed_provider, find_providers, list_providers
 from workflows.gitops.clusters.references import NO_WORKER_CLASS, class_template_refs, resolve_references
+from workflows.gitops.edits.schema import find_fitting_providers
 from workflows.gitops.findings import VerifyFinding, edit_command, make_error
 from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.repository.config_files import ClusterEntry, export_command
@@ -39,6 +43,14 @@ from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, GatePolicy, read_policy
 
 _POLICY_NAME_PREFIX = policy_name(namespace="")
+
+
+class _Definition(NamedTuple):
+    """What the tree shows of a control plane."""
+
+    namespace: str
+    version: str  # its API version; empty if it is unknown
+    manifest: Object | None  # its own, or its template in a ClusterClass
 
 
 def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
@@ -75,34 +87,82 @@ def find_gate_coverage_gaps(tree: Tree, applier: Applier, manifest: Object) -> I
         without_suffix = [key.rpartition("-")[0] for key in evidence.exempt_pool_keys]
         evidence = replace(evidence, exempt_pool_keys=(*evidence.exempt_pool_keys, *without_suffix))
 
-    for pool in pools:
-        controllers = tuple(_find_controllers(tree, applier, manifest, pool))
-        if gap := find_gap(pool, replace(evidence, controllers=controllers)):
+    for pool, definition in pools:
+        if definition:
+            gap = _find_control_plane_gap(tree, applier, pool, definition, evidence)
+        else:
+            gap = find_gap(pool, evidence)
+        if gap:
             yield gap
 
 
-def _find_pools(tree: Tree, applier: Applier, manifest: Object) -> Iterator[GatedPool]:
+def _find_control_plane_gap(
+    tree: Tree, applier: Applier, pool: GatedPool, definition: _Definition, evidence: GateEvidence
+) -> GateGap | None:
+    """Return a control plane's gap. Only the tree's own installation of a provider refutes the configured one."""
+    candidates = list_providers(pool.kind)
+    controllers = tuple(_find_controllers(tree, applier, definition.namespace, pool))
+    evidence = replace(evidence, controllers=controllers)
+    if len(candidates) < 2:
+        return find_gap(replace(pool, providers=candidates), evidence)
+
+    installed = find_installed_provider(tree, applier)
+    named = installed or tuple(name for name in evidence.configured_providers[:1] if name in candidates)
+    serving = find_fitting_providers(pool.kind, definition.version, spec=None)
+    if named and serving and named[0] not in serving:
+        doubt = (
+            f"its provider is unclear: the repository names {named[0]}, but no known release of that serves "
+            f"{definition.version}, which {serving[0]} does"
+        )
+        evidence = replace(evidence, provider_doubt=doubt)
+
+    providers = installed or candidates
+    if not named:
+        manifest = definition.manifest
+        providers = find_providers(tree, applier, manifest) if manifest else _in_order(candidates, serving)
+    if not named and len(providers) > 1 and any(map(_may_be_community_release, controllers)):
+        providers = providers[::-1]  # a gate that covers both is judged for the first
+    return find_gap(replace(pool, providers=providers), evidence)
+
+
+def _in_order(candidates: tuple[str, ...], serving: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(name for name in candidates if name in serving) or candidates
+
+
+def _may_be_community_release(controller: ProviderController) -> bool:
+    """Return whether the release is one that only the community is known to have made."""
+    version = controller.version
+    if version is None or COMMUNITY_CONTROL_PLANE.is_newer(version):
+        return False
+    return TALOS_CONTROL_PLANE.is_newer(version) and not COMMUNITY_CONTROL_PLANE.required_upgrade(version)
+
+
+def _find_pools(tree: Tree, applier: Applier, manifest: Object) -> Iterator[tuple[GatedPool, _Definition | None]]:
     """Yield the pools that a manifest defines: the object itself, or those that a Cluster describes."""
+    namespace = manifest.namespace or applier.default_namespace
     if manifest.is_control_plane:
-        yield _describe_control_plane(manifest.kind, manifest.name, manifest.version)
+        pool = GatedPool(manifest.kind, manifest.name, Scope.CONTROL_PLANE)
+        yield pool, _Definition(namespace, manifest.version, manifest)
     elif manifest.is_machine_kind:
-        yield GatedPool(manifest.kind, manifest.name, Scope.WORKERS)
+        yield GatedPool(manifest.kind, manifest.name, Scope.WORKERS), None
     elif manifest.is_kind(CLUSTER):
         yield from _control_plane_without_manifest(tree, applier, manifest)
         for kind, key in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
-            for pool in manifest.root.items(*topology.TOPOLOGY_PATH, "workers", key):
-                yield GatedPool(kind, f"{manifest.name}-{pool.text('name')}", Scope.WORKERS)
+            for entry in manifest.root.items(*topology.TOPOLOGY_PATH, "workers", key):
+                yield GatedPool(kind, f"{manifest.name}-{entry.text('name')}", Scope.WORKERS), None
 
 
-def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Object) -> Iterator[GatedPool]:
+def _control_plane_without_manifest(
+    tree: Tree, applier: Applier, cluster: Object
+) -> Iterator[tuple[GatedPool, _Definition]]:
     """Yield a Cluster's control plane if it has no manifest of its own, as when a ClusterClass creates it."""
+    namespace = cluster.namespace or applier.default_namespace
     cluster_class = topology.find_cluster_class(tree, applier, cluster)
     references = class_template_refs(cluster_class) if cluster_class else {}
     if reference := references.get((NO_WORKER_CLASS, "controlPlane")):
         template = topology.find_referenced_object(tree, applier, reference)
-        kind = reference.kind.removesuffix("Template")
-        version = template.version if template else ""
-        yield _describe_control_plane(kind, f"{cluster.name}-control-plane", version)
+        pool = GatedPool(reference.kind.removesuffix("Template"), f"{cluster.name}-control-plane", Scope.CONTROL_PLANE)
+        yield pool, _Definition(namespace, template.version if template else "", template)
         return
 
     kind = cluster.root.text("spec", "controlPlaneRef", "kind")
@@ -110,20 +170,7 @@ def _control_plane_without_manifest(tree: Tree, applier: Applier, cluster: Objec
     version = cluster.root.text("spec", "controlPlaneRef", "apiVersion")
     has_manifest = any(other.is_control_plane for _, other in resolve_references(tree, applier, cluster))
     if kind and CLUSTERCTL_VARIABLE not in kind and not has_manifest:
-        yield _describe_control_plane(kind, name, version.rpartition("/")[2])
-
-
-def _describe_control_plane(kind: str, name: str, version: str) -> GatedPool:
-    """Describe a control plane, with the providers that may be running it.
-
-    A provider also serves the older versions of its kind, so only a newer version rules one out.
-    """
-    providers: list[str] = []
-    for adapter in registry.adapters_for_kind(kind):  # newest first
-        providers.insert(0, adapter.provider)
-        if adapter.version == version:
-            break
-    return GatedPool(kind, name, Scope.CONTROL_PLANE, tuple(dict.fromkeys(providers)))
+        yield GatedPool(kind, name, Scope.CONTROL_PLANE), _Definition(namespace, version.rpartition("/")[2], None)
 
 
 def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvidence | None:
@@ -220,11 +267,12 @@ def _find_objects(tree: Tree, applier: Applier, kind: str, name: str) -> list[Ob
     return objects
 
 
-def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: GatedPool) -> Iterator[ProviderController]:
+def _find_controllers(tree: Tree, applier: Applier, namespace: str, pool: GatedPool) -> Iterator[ProviderController]:
     """Yield the provider's controllers, if the tree installs them itself or through the Cluster API Operator."""
-    adapter = registry.adapter_for_provider(pool.providers[0]) if pool.providers else None
-    if adapter is None:
+    adapters = registry.adapters_for_kind(pool.kind)
+    if not adapters:
         return
+    adapter = adapters[-1]  # a fork keeps the names of the original's image and of its entry for the Operator
 
     # The Operator's resource gives the version, but not the controller's ServiceAccount.
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
@@ -238,9 +286,7 @@ def _find_controllers(tree: Tree, applier: Applier, manifest: Object, pool: Gate
         metadata = {"name": deployment.name, "namespace": deployment.namespace or other_applier.default_namespace}
         deployment_with_namespace = deployment.plain_data | {"metadata": metadata}
         with suppress(Malformed):
-            if find_provider_deployments(
-                adapter, [deployment_with_namespace], manifest.namespace or applier.default_namespace
-            ):
+            if find_provider_deployments(adapter, [deployment_with_namespace], namespace):
                 yield read_controller(deployment_with_namespace, adapter)
 
 

@@ -10,10 +10,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, TALOS_CONFIG_TEMPLATE, Kind
-from guards.kube.capi.control_planes.registry import ADAPTERS
+from guards.kube.capi.control_planes.registry import ADAPTERS, adapters_for_version
 from guards.shared.located import SourceLocation
 from guards.shared.naming import CLUSTER_LABEL
+from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
+from workflows.gitops.clusters.providers import find_providers
 from workflows.gitops.clusters.references import class_template_refs
 from workflows.gitops.edits.kubeadm import describe_reordering, find_changed_arguments
 from workflows.gitops.edits.stored import KUBEADM_CONFIG_PATHS, comparable_spec
@@ -151,7 +153,6 @@ def _is_zero(value: object) -> bool:
 class ImmutableField:
     kind: Kind
     field_path: tuple[str, ...]
-    api_version: str = ""  # the API version in which the field is immutable; empty for all
     only_removal_is_rejected: bool = False  # whether the field's value may change, so that only its removal is rejected
 
 
@@ -161,14 +162,14 @@ _IMMUTABLE_FIELDS = (
     ImmutableField(CLUSTER, ("spec", "controlPlaneRef"), only_removal_is_rejected=True),
     ImmutableField(CLUSTER, ("spec", "infrastructureRef"), only_removal_is_rejected=True),
     ImmutableField(CLUSTER, ("spec", "topology"), only_removal_is_rejected=True),
-    *(ImmutableField(adapter.kind, field, adapter.version) for adapter in ADAPTERS for field in adapter.immutable),
 )
 """The fields that the webhooks of Cluster API 1.10 and 1.14 (internal/webhooks, core/webhooks/admission) fix."""
 
 
 def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each immutable field that has changed since the commit `since`."""
-    for (_, new), (_, old) in pair_with_base_objects(tree, before):
+    for (applier, new), (_, old) in pair_with_base_objects(tree, before):
+        yield from _check_provider_fields(tree, applier, new, old, since)
         violations = (
             *_rejected_edits(new, old, since),
             *_added_topology(new, old, since),
@@ -179,11 +180,29 @@ def check_immutable_fields(tree: Tree, before: Tree, since: str) -> Iterator[Ver
             yield make_error("immutable", new, place, text, next=git_diff_command(since, place))
 
 
+def _check_provider_fields(
+    tree: Tree, applier: Applier, new: Object, old: Object, since: str
+) -> Iterator[VerifyFinding]:
+    """Yield a finding for each edit that a control plane's provider refuses. A warning if another one may run it."""
+    for adapter in adapters_for_version(new.kind, new.version) if new.is_pool else ():
+        for path in adapter.immutable:
+            value, old_value = new.root.text(*path), old.root.text(*path)
+            if not value or not old_value or value == old_value:
+                continue
+            providers = find_providers(tree, applier, new)
+            place = new.place(*path)
+            edit = f"{'.'.join(path)} differs from {since}"
+            if providers == (adapter.provider,):
+                text = f"{edit}, must not: the API server refuses that; give it a new name"
+                yield make_error("immutable", new, place, text, next=git_diff_command(since, place))
+            elif adapter.provider in providers:
+                text = f"{edit}: the API server refuses that if the provider is {adapter.provider}"
+                yield make_warning("immutable", new, place, text, next=git_diff_command(since, place))
+
+
 def _rejected_edits(new: Object, old: Object, since: str) -> Iterator[tuple[SourceLocation, str]]:
     for field in _IMMUTABLE_FIELDS:
         if not new.is_kind(field.kind):
-            continue
-        if field.api_version and field.api_version != new.version:
             continue
         old_node = old.root.at(*field.field_path)
         if old_node is None:
@@ -259,7 +278,9 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
             continue  # a separate rule reports a field of another API version
 
         old = earlier.get((id(applier), id(item)))
-        for violation in find_admission_violations(item, old):
+        if old and old.plain_data == item.plain_data:
+            continue
+        for violation in find_admission_violations(item, old, find_providers(tree, applier, item)):
             yield report_admission_violation(item, violation)
 
 
@@ -274,10 +295,11 @@ def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[Veri
             continue
 
         config_path = item.control_plane_adapter.config_path
-        for key, node in item.root.entries(*config_path).items():
-            if node.value == [] and value_at(old.plain_data, *config_path, key) != []:
-                text = f"{key} is an empty list: the provider would replace every machine again and again; leave it out"
-                yield make_error("talos-patch", item, node.place, text)
+        for path in (config_path, (*config_path, "imageFactory")):
+            for key, node in item.root.entries(*path).items():
+                if node.value == [] and value_at(old.plain_data, *path, key) != []:
+                    text = "is an empty list: the provider would replace every machine again and again; leave it out"
+                    yield make_error("talos-patch", item, node.place, f"{key} {text}")
 
 
 def report_admission_violation(item: Object, violation: AdmissionViolation) -> VerifyFinding:

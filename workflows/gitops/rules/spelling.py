@@ -1,9 +1,8 @@
 """Detect a misspelt API group or kind, or a field of another API version, which would pass every other rule."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from difflib import get_close_matches, ndiff
 from functools import lru_cache
-from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
@@ -12,6 +11,13 @@ from workflows.gitops.findings import VerifyFinding, make_error
 from workflows.gitops.objects import CHECKED_KINDS, Object
 from workflows.gitops.tree import Tree
 
+type _Path = tuple[str, ...]
+
+_REFERENCES = (
+    (MACHINE_DEPLOYMENT, BOOTSTRAP_REF_PATH),
+    (MACHINE_DEPLOYMENT, INFRASTRUCTURE_REF_PATH),
+    (CLUSTER, ("spec", "controlPlaneRef")),
+)
 _KINDS_BY_NAME = {kind.name: kind for kind in CHECKED_KINDS}
 _TYPO_SIMILARITY = 0.87
 """The similarity above which an API group counts as a typo: a letter or two.
@@ -74,42 +80,25 @@ def _is_mistyped_version(manifest: Object, kind: Kind) -> bool:
     return group in kind.versions or is_cluster_api_group or is_similar
 
 
-class MovedField(NamedTuple):
-    """A required field whose path differs between two API versions of a kind."""
-
-    kind: Kind
-    new_api_version: str  # the API version that introduced the new path
-    old_path: tuple[str, ...]
-    new_path: tuple[str, ...]
-
-
-def _moved_fields() -> Iterator[MovedField]:
-    for kind_name in registry.KINDS:
-        newest, *older = registry.adapters_for_kind(kind_name)
-        for adapter in older:
-            yield MovedField(
-                newest.kind, newest.version, old_path=adapter.infrastructure_path, new_path=newest.infrastructure_path
-            )
+def _list_spellings(manifest: Object) -> Iterator[tuple[_Path, Iterable[_Path]]]:
+    """Yield each required field that has moved: its path in the object's API version, and its paths in all."""
+    if adapter := manifest.control_plane_adapter:
+        if adapter.version == manifest.version:
+            paths = dict.fromkeys(other.infrastructure_path for other in registry.adapters_for_kind(manifest.kind))
+            yield adapter.infrastructure_path, paths
+        return
 
     # In v1beta2, a reference has an `apiGroup` in place of an `apiVersion`.
-    references = (
-        (MACHINE_DEPLOYMENT, BOOTSTRAP_REF_PATH),
-        (MACHINE_DEPLOYMENT, INFRASTRUCTURE_REF_PATH),
-        (CLUSTER, ("spec", "controlPlaneRef")),
-    )
-    for kind, path in references:
-        yield MovedField(kind, "v1beta2", old_path=(*path, "apiVersion"), new_path=(*path, "apiGroup"))
-
-
-_MOVED_FIELDS = tuple(_moved_fields())
+    for kind, path in _REFERENCES:
+        if manifest.is_kind(kind):
+            old, new = (*path, "apiVersion"), (*path, "apiGroup")
+            yield (new if manifest.version == "v1beta2" else old), (old, new)
 
 
 def check_moved_fields(manifest: Object) -> Iterator[VerifyFinding]:
     """Yield an error for each required field that is written where another API version has it."""
-    for kind, version, old, new in _MOVED_FIELDS:
-        if not manifest.is_kind(kind):
-            continue
-        expected, misplaced = (new, old) if manifest.version == version else (old, new)
-        if manifest.root.at(*misplaced) and not manifest.root.at(*expected):
-            text = f"{manifest.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
-            yield make_error("malformed", manifest, manifest.place(*misplaced), text)
+    for expected, paths in _list_spellings(manifest):
+        for misplaced in paths:
+            if manifest.root.at(*misplaced) and not manifest.root.at(*expected):
+                text = f"{manifest.version} has no field {'.'.join(misplaced)}, expected {'.'.join(expected)}"
+                yield make_error("malformed", manifest, manifest.place(*misplaced), text)

@@ -37,10 +37,6 @@ def adapters_for_version(kind: str, version: str) -> tuple[Adapter, ...]:
     return tuple(adapter for adapter in adapters_for_kind(kind) if adapter.version == version)
 
 
-def adapter_for_version(kind: str, version: str) -> Adapter | None:
-    return next((adapter for adapter in adapters_for_kind(kind) if adapter.version == version), None)
-
-
 def adapter_for_provider(provider: str) -> Adapter | None:
     """Return the adapter of a `controlPlaneProvider` at the API version that `export` uses; None for `other`."""
     return _EXPORTED_ADAPTERS.get(provider)

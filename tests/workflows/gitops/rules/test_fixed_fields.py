@@ -10,7 +10,7 @@ from tests.support.verify.trees import compared, line_of, part
 
 REFUSED = "must not: the API server refuses that; give it a new name"
 TALOS = """\
-apiVersion: controlplane.cluster.x-k8s.io/v1beta1
+apiVersion: controlplane.cluster.x-k8s.io/v1beta2
 kind: TalosControlPlane
 metadata: {name: cp, namespace: default}
 spec:
@@ -45,7 +45,7 @@ def told(folder: Path, before: str, after: str) -> list[tuple[str, str]]:
         (TALOS, "kind: MetalM", "kind: DevM", "spec.machineTemplate.spec.infrastructureRef.kind"),
         (TALOS, "apiGroup: infra", "apiGroup: x.infra", "spec.machineTemplate.spec.infrastructureRef.apiGroup"),
         (TALOS, "name: one", "name: two", ""),
-        (TALOS.replace("v1beta1", "v1alpha3"), "kind: MetalM", "kind: DevM", ""),
+        (TALOS.replace("v1beta2", "v1alpha3"), "kind: MetalM", "kind: DevM", ""),
         (TALOS.replace("TalosControlPlane", "KubeadmControlPlane"), "kind: MetalM", "kind: DevM", ""),
     ],
 )

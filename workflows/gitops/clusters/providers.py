@@ -1,0 +1,77 @@
+"""Tell from a repository which provider runs a control plane or reads a template.
+
+Sidero Labs' providers and the community's forks both serve v1alpha3 and v1beta1, and a manifest has no finalizer that
+tells them apart. The first of these that names one provider decides:
+
+1. The organization from which the repository installs the provider.
+2. `controlPlaneProvider`, in the config file or else in the exported WorkflowTemplate.
+3. The manifest: an API version or a field that only one of them has.
+
+Otherwise both remain possible, and a rule that holds for only one reports no error.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from guards.judge.talos.releases import COMMUNITY_OWNER, PROVIDER_IMAGE
+from guards.kube.access import BOOTSTRAP_GROUP
+from guards.kube.capi.control_planes.talos import TALOS
+from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from workflows.gitops.appliers.model import Applier
+from workflows.gitops.clusters.exempt import find_run_parameters
+from workflows.gitops.clusters.pairs import find_cluster_name
+from workflows.gitops.clusters.provider_inputs import list_provider_sources
+from workflows.gitops.edits.schema import find_fitting_providers
+from workflows.gitops.edits.values import value_at
+from workflows.gitops.objects import Object, adapters_of, may_be_same_namespace
+from workflows.gitops.tree import Tree
+
+_PROVIDER_BY_OWNER = {"siderolabs": TALOS.provider, COMMUNITY_OWNER: TALOS_COMMUNITY.provider}
+
+
+def find_providers(tree: Tree, applier: Applier, manifest: Object) -> tuple[str, ...]:
+    """Return the providers that may reconcile a control plane or a template. Empty for any other object."""
+    candidates = list_providers(manifest.kind)
+    if len(candidates) < 2:
+        return candidates
+    return (
+        find_installed_provider(tree, applier, is_bootstrap=manifest.group == BOOTSTRAP_GROUP)
+        or _sole(name for name in _configured_providers(tree, applier, manifest) if name in candidates)
+        or _sole(find_fitting_providers(manifest.kind, manifest.version, value_at(manifest.plain_data, "spec")))
+        or candidates
+    )
+
+
+def list_providers(kind: str) -> tuple[str, ...]:
+    """Return the providers that have a kind, the one with the oldest API version first."""
+    return tuple(dict.fromkeys(adapter.provider for adapter in reversed(adapters_of(kind))))
+
+
+def find_installed_provider(tree: Tree, applier: Applier, *, is_bootstrap: bool = False) -> tuple[str, ...]:
+    """Return the Talos provider that the tree installs. Empty if it has none or both, or takes it from a mirror."""
+    kind, image = ("BootstrapProvider", PROVIDER_IMAGE) if is_bootstrap else ("ControlPlaneProvider", TALOS.image)
+    return _sole(
+        _PROVIDER_BY_OWNER[part]
+        for source in list_provider_sources(tree, applier, kind, TALOS.provider, image)
+        for part in source.split("/")
+        if part in _PROVIDER_BY_OWNER
+    )
+
+
+def _configured_providers(tree: Tree, applier: Applier, manifest: Object) -> Iterator[str]:
+    """Yield the `controlPlaneProvider` of the object's cluster. A template may serve any cluster of its namespace."""
+    namespace = manifest.namespace or applier.default_namespace
+    cluster = find_cluster_name(tree, (applier, manifest)) if manifest.is_pool else ""
+    names = [cluster] if cluster else tree.cluster_entries
+    entries = [entry for name in names for entry in tree.cluster_entries.get(name, [])]
+    entries = [entry for entry in entries if may_be_same_namespace(entry.namespace, namespace)]
+    for entry in entries:
+        if setting := entry.find_setting("controlPlaneProvider"):
+            yield setting.text()
+    if cluster and not entries:
+        yield find_run_parameters(tree, applier, namespace, cluster).get("controlPlaneProvider", "")
+
+
+def _sole(providers: Iterable[str]) -> tuple[str, ...]:
+    """Return the provider if all name the same one, and otherwise nothing."""
+    distinct = tuple(set(providers))
+    return distinct if len(distinct) == 1 else ()
