@@ -26,6 +26,13 @@ class Api(NamedTuple):
         """Return whether the API version follows all known ones: v1beta1 < v1beta2 < v1 < v2alpha1."""
         return _order_of(version) > max(map(_order_of, self.versions))
 
+    def explain_newer(self, version: str) -> str:
+        """Return the answer for an object at a newer API version, and "" for any other."""
+        if not self.is_newer(version):
+            return ""
+        newest = max(self.versions, key=_order_of)
+        return f"{self.group}/{version} is not known: the newest known API version is {newest}"
+
 
 def _order_of(api_version: str) -> tuple[int, str, int]:
     match = _API_VERSION.fullmatch(api_version)

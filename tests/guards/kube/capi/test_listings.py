@@ -6,7 +6,7 @@ import pytest
 
 from guards.kube.access import MACHINE, MACHINE_SET, Kind
 from guards.kube.capi.listings import ObjectCache, read_api_version
-from guards.kube.errors import Malformed
+from guards.kube.errors import Malformed, UnknownApi
 from guards.kube.ports import Object
 from guards.kube.rate_limit import RateLimiter
 from tests.support.kube.plain import Plain
@@ -131,6 +131,12 @@ def test_unsupported_api_version_raises_malformed() -> None:
         "the core group has no name"
     )
     with pytest.raises(Malformed) as caught:
-        read_api_version(machine("v1beta3"), MACHINE)
-    seen = "apiVersion is cluster.x-k8s.io/v1beta3, expected v1beta2 or v1beta1"
+        read_api_version(machine("v1alpha4"), MACHINE)
+    seen = "apiVersion is cluster.x-k8s.io/v1alpha4, expected v1beta2 or v1beta1"
     assert str(caught.value) == f"Machine default/w-1: {seen}"
+
+
+@pytest.mark.parametrize("version", ["v1beta3", "v1"])
+def test_newer_api_version_is_not_known_and_not_malformed(version: str) -> None:
+    with pytest.raises(UnknownApi, match=f"/{version} is not known: the newest known API version is v1beta2"):
+        read_api_version(machine(version), MACHINE)
