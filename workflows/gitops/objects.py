@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from functools import cache, cached_property
+from functools import cached_property
 from typing import Any
 
 from guards.kube.access import (
@@ -20,6 +20,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
+from guards.shared.releases import CLUSTER_API, Api
 from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
 
 FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
@@ -130,6 +131,15 @@ class Object:
         adapters = registry.adapters_for_kind(self.kind)
         return find_layout(self.kind, self.version) if adapters and self.is_kind(adapters[0].kind) else None
 
+    @cached_property
+    def unknown_version_reason(self) -> str:
+        """Say that this is an object of Cluster API at an API version newer than the known ones. Otherwise empty.
+
+        The fields of such an object may have moved or changed their meaning, so no rule reads its spec.
+        """
+        api = _find_api(self.group, self.kind)
+        return api.explain_newer(self.version) if api else ""
+
     @property
     def is_pool(self) -> bool:
         """Return whether this is a MachineDeployment or a supported control plane."""
@@ -186,14 +196,17 @@ class Object:
         return replace(self, root=root, former_names=(*self.former_names, current_name))
 
 
-@cache
 def adapters_of(kind: str) -> tuple[Adapter, ...]:
     """Return the adapters that have a control plane or a template of this kind, newest API version first."""
-    return tuple(
-        adapter
-        for adapter in registry.ADAPTERS
-        if kind in (adapter.kind.name, adapter.template.name, adapter.bootstrap_template.name)
-    )
+    return tuple(adapter for adapter, _ in _PROVIDER_KINDS.get(kind, ()))
+
+
+def _find_api(group: str, kind: str) -> Api | None:
+    """Return the known API versions of a kind of Cluster API, or of a supported provider."""
+    if group == CLUSTER.group:
+        return CLUSTER_API.api
+    kinds = [own_kind for _, own_kind in _PROVIDER_KINDS.get(kind, ()) if own_kind.group == group]
+    return Api(group, tuple(version for each in kinds for version in each.versions)) if kinds else None
 
 
 def find_layout(kind: str, version: str) -> Adapter:
@@ -207,6 +220,14 @@ def group_pairs[K, T](pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
     for key, value in pairs:
         groups.setdefault(key, []).append(value)
     return groups
+
+
+_PROVIDER_KINDS = group_pairs(
+    (kind.name, (adapter, kind))
+    for adapter in registry.ADAPTERS
+    for kind in (adapter.kind, adapter.template, adapter.bootstrap_template)
+)
+"""By name, the kinds of the supported providers, once for each adapter that has them."""
 
 
 def objects_in(document: YamlNode) -> list[Object]:

@@ -118,6 +118,11 @@ class Tree:
     def checked_objects(self) -> list[AppliedObject]:
         return _list_applied_objects(self.checked_appliers)
 
+    @property
+    def readable_objects(self) -> list[AppliedObject]:
+        """Return the checked objects whose spec a rule may read: all but those of an unknown API version."""
+        return [(applier, item) for applier, item in self.checked_objects if not item.unknown_version_reason]
+
     def resolve_reference(self, applier: Applier, name: str, is_match: Callable[[Object], bool]) -> list[AppliedObject]:
         """Return the objects that a reference to `name` may point to. The filter `is_match` limits the candidates.
 

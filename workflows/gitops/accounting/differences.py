@@ -14,7 +14,7 @@ from workflows.gitops.accounting.model import BlindSpot, GitRange, ObjectDiff, P
 from workflows.gitops.accounting.readers import ApplierChange, tracking_key
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.comparison import pair_all_objects
 from workflows.gitops.kustomize.generators import encrypted_files
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, ObjectChange, Tree
@@ -75,7 +75,7 @@ def find_differences(
     new_appliers_by_key = {tracking_key(applier): applier for applier in git_range.after.appliers}
 
     paired_ids = set[_AppliedId]()
-    for pair in pair_with_base_objects(git_range.after, git_range.before):
+    for pair in pair_all_objects(git_range.after, git_range.before):
         paired_ids.update((_identity(pair.after), _identity(pair.before)))
         yield from _compare_pair(pair, causes, new_appliers_by_key)
 

@@ -10,9 +10,10 @@ module predicts its effect. `MachineChanges.find_doubts` is the only entry point
 1. Nothing applies the object: a doubt.
 2. Its loss is already reported, as that of a deleted pool is: understood.
 3. It may differ because of a *blind spot*, a change that `plan` cannot evaluate: a doubt.
-4. It is edited: understood if it is a pool that rolls out anyway, or if no edited field is in doubt. For example,
+4. Its API version is newer than the known ones, or it is a template that such an object may use: a doubt.
+5. It is edited: understood if it is a pool that rolls out anyway, or if no edited field is in doubt. For example,
    `replicas: 4` is understood, but `replicas: ${COUNT}` is not.
-5. It is added or removed: understood if that is safe for its kind, and it does not duplicate an existing object.
+6. It is added or removed: understood if that is safe for its kind, and it does not duplicate an existing object.
 
 Whether a controller replaces machines for an edit, or a webhook rejects it, can also depend on the live cluster, for
 example on its release of Cluster API. `find_controller_doubts` reports those edits.
@@ -196,6 +197,8 @@ class MachineChanges:
         """Return the doubt about a deployed object that is edited, added or removed, or None if that is understood."""
         if difference.blind_spot:
             return doubt_from_diff(difference, "")  # the blind spot supplies the text
+        if reason := self._why_version_is_in_doubt(difference):
+            return doubt_from_diff(difference, f"{difference.change_description}, and {reason}")
         if difference.is_edit:
             return self._doubt_about_edit(difference, cluster_key)
         if difference.after and self._existed_before(difference.after):
@@ -208,6 +211,27 @@ class MachineChanges:
         if is_understood:
             return None
         return doubt_from_diff(difference, f"{difference.change_description}, and plan does not evaluate that")
+
+    def _why_version_is_in_doubt(self, difference: ObjectDiff) -> str:
+        """Return why an unknown API version hides the effect: the object's own, or that of one that may use it."""
+        for resource in difference.object_versions:
+            if resource.unknown_version_reason:
+                return resource.unknown_version_reason
+
+        resource = difference.latest_object
+        if difference.before and (_is_template(resource) or resource.is_kind(CLUSTER_CLASS)):
+            for applier, user in self._unknown_template_users:
+                if is_same_cluster(applier, difference.applier):
+                    return f"{user} may use it, whose {user.unknown_version_reason}"
+        return ""
+
+    @cached_property
+    def _unknown_template_users(self) -> list[AppliedObject]:
+        return [
+            (applier, resource)
+            for applier, resource in self.after.checked_objects
+            if resource.unknown_version_reason and (has_machines(resource) or resource.is_kind(CLUSTER_CLASS))
+        ]
 
     def _existed_before(self, added: AppliedObject) -> bool:
         """Return whether the earlier commit already applied an object of this kind and name to the same namespace."""
@@ -324,7 +348,7 @@ def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, l
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
     for pair in pair_with_base_objects(after, before):
         (applier, new), (_, old) = pair
-        if old.is_pool or old.is_kind(CLUSTER):
+        if (old.is_pool or old.is_kind(CLUSTER)) and new.plain_data != old.plain_data:
             for doubt in (
                 *_possible_rollouts(pair),
                 *_possible_rejections(new, old, find_providers(after, applier, new)),

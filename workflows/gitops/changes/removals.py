@@ -27,7 +27,7 @@ from workflows.gitops.changes.model import ClusterKey, PoolGrowth, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import is_control_plane_machine
 from workflows.gitops.clusters import topology
-from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.comparison import pair_all_objects, pair_with_base_objects
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pruned
 from workflows.gitops.rules.teardown import find_teardowns
@@ -80,15 +80,17 @@ def find_pool_growths(after: Tree, before: Tree) -> dict[ClusterKey, list[PoolGr
 
     A cluster without a pool in the earlier commit is left out, because it may only be new to git.
     """
-    old_manifests = {id(change.after[1]): change.before[1] for change in pair_with_base_objects(after, before)}
+    old_manifests = {id(change.after[1]): change.before[1] for change in pair_all_objects(after, before)}
     known_clusters = {key for key, pools in _group_pools_by_cluster(before).items() if pools}
     growths = []
-    for applier, manifest in after.checked_objects:
+    for applier, manifest in after.readable_objects:
         if not pruned.has_machines(manifest):
             continue
         cluster_key = cluster_key_of(after, (applier, manifest))
         old_manifest = old_manifests.get(id(manifest))
         if old_manifest is None and cluster_key not in known_clusters:
+            continue
+        if old_manifest and old_manifest.unknown_version_reason:
             continue
         old_pools = _declared_pools(old_manifest) if old_manifest else {}
         for key, pool in _declared_pools(manifest).items():

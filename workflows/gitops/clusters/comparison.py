@@ -17,7 +17,12 @@ def git_diff_command(since: str, place: SourceLocation) -> str:
 
 
 def pair_with_base_objects(tree: Tree, before: Tree) -> list[ObjectChange]:
-    """Return each object that also exists in the earlier commit. All rules share the result."""
+    """Return each object that also exists in the earlier commit, if both of its API versions are known."""
+    return [pair for pair in pair_all_objects(tree, before) if not any(item.unknown_version_reason for _, item in pair)]
+
+
+def pair_all_objects(tree: Tree, before: Tree) -> list[ObjectChange]:
+    """Return each object that also exists in the earlier commit. All callers share the result."""
     for earlier, pairs in tree.comparison_cache:
         if earlier is before:
             return pairs

@@ -25,7 +25,7 @@ from workflows.gitops.edits.values import value_at
 from workflows.gitops.objects import Object, adapters_of, may_be_same_namespace
 from workflows.gitops.tree import Tree
 
-_PROVIDER_BY_OWNER = {"siderolabs": TALOS.provider, COMMUNITY_OWNER: TALOS_COMMUNITY.provider}
+_PROVIDER_BY_OWNER = {"siderolabs/": TALOS.provider, COMMUNITY_OWNER: TALOS_COMMUNITY.provider}
 
 
 def find_providers(tree: Tree, applier: Applier, manifest: Object) -> tuple[str, ...]:
@@ -50,10 +50,10 @@ def find_installed_provider(tree: Tree, applier: Applier, *, is_bootstrap: bool 
     """Return the Talos provider that the tree installs. Empty if it has none or both, or takes it from a mirror."""
     kind, image = ("BootstrapProvider", PROVIDER_IMAGE) if is_bootstrap else ("ControlPlaneProvider", TALOS.image)
     return _sole(
-        _PROVIDER_BY_OWNER[part]
+        provider
         for source in list_provider_sources(tree, applier, kind, TALOS.provider, image)
-        for part in source.split("/")
-        if part in _PROVIDER_BY_OWNER
+        for owner, provider in _PROVIDER_BY_OWNER.items()
+        if owner in source
     )
 
 

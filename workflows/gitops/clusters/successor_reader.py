@@ -279,7 +279,7 @@ class SuccessorReader:
             return None
 
         _, manifest = candidates[0]
-        if manifest.control_plane_adapter is None:
+        if manifest.control_plane_adapter is None or manifest.unknown_version_reason:
             return None
         part = ConfigObject(manifest.kind, manifest.name, _node_at(manifest, "spec"))
         return Successor(

@@ -46,14 +46,17 @@ def list_worker_pools(cluster: Object) -> list[YamlNode]:
 
 
 def find_cluster_class(tree: Tree, applier: Applier, cluster: Object) -> Object | None:
-    """Return the ClusterClass that a Cluster names in either API version, or None if the tree does not have it."""
+    """Return the ClusterClass that a Cluster names in either API version, or None if it cannot be read."""
+    return find_referenced_object(tree, applier, _class_reference(cluster))
+
+
+def _class_reference(cluster: Object) -> TemplateReference:
     topology = cluster.root.at(*TOPOLOGY_PATH) or cluster.root
     name = topology.text("classRef", "name") or topology.text("class")
     namespace = topology.text("classRef", "namespace") or topology.text("classNamespace") or cluster.namespace
-    reference = TemplateReference(
+    return TemplateReference(
         cluster, topology.place, group=CLUSTER.group, kind=CLUSTER_CLASS.name, namespace=namespace, name=name
     )
-    return find_referenced_object(tree, applier, reference)
 
 
 def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | None:
@@ -65,7 +68,9 @@ def find_pool_class(cluster_class: Object | None, pool: YamlNode) -> YamlNode | 
 
 
 def find_referenced_object(tree: Tree, applier: Applier, reference: TemplateReference) -> Object | None:
-    return next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
+    """Return the target of a reference, or None if the tree lacks it or has it at an unknown API version."""
+    target = next((item for _, item in tree.resolve_reference(applier, reference.name, reference.points_to)), None)
+    return None if target is None or target.unknown_version_reason else target
 
 
 def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterator[str]:
@@ -75,7 +80,9 @@ def explain_unverified(tree: Tree, applier: Applier, cluster: Object) -> Iterato
     """
     cluster_class = find_cluster_class(tree, applier, cluster)
     if cluster_class is None:
-        yield "that is not in this tree"
+        reference = _class_reference(cluster)
+        is_in_tree = tree.resolve_reference(applier, reference.name, reference.points_to)
+        yield "that has an API version which is not known" if is_in_tree else "that is not in this tree"
         return
 
     pools = list_worker_pools(cluster)

@@ -70,7 +70,7 @@ def find_missing_templates(
         applier, manifest = change.after
         old_versions[id(applier), id(manifest)] = change.before
 
-    for applier, manifest in after.checked_objects:
+    for applier, manifest in after.readable_objects:
         if not has_machines(manifest):
             continue
         cluster_key = cluster_key_of(after, (applier, manifest))

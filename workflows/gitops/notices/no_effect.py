@@ -147,7 +147,7 @@ def _new_templates(after: Tree, object_changes: Iterable[ObjectChange]) -> Itera
     for object_change in object_changes:
         _, manifest = object_change.after
         kept_ids.add(id(manifest))
-    for _, manifest in after.checked_objects:
+    for _, manifest in after.readable_objects:
         if id(manifest) in kept_ids or CLUSTERCTL_VARIABLE in manifest.name:
             continue
         if manifest.is_machine_template or manifest.group == BOOTSTRAP_GROUP:

@@ -20,6 +20,7 @@ from workflows.gitops.rules import (
     health_checks,
     host_templates,
     pools,
+    spelling,
     successors,
     sync_order,
 )
@@ -29,6 +30,7 @@ from workflows.gitops.tree import Tree
 
 ROLLOUT_RULES: tuple[Rule, ...] = (
     appliers.check_cluster_classes,
+    spelling.check_api_versions,
     pools.check_pools,
     sync_order.check_apply_order,
     health_checks.check_startup_timeouts,

@@ -55,7 +55,7 @@ def check_forced_namespaces(tree: Tree) -> Iterator[VerifyFinding]:
 
 def check_cluster_classes(tree: Tree) -> Iterator[VerifyFinding]:
     """Warn about each Cluster whose pools cannot be fully derived from its ClusterClass."""
-    for applier, manifest in tree.checked_objects:
+    for applier, manifest in tree.readable_objects:
         if manifest.is_kind(CLUSTER) and manifest.root.at(*topology.TOPOLOGY_PATH):
             for reason in topology.explain_unverified(tree, applier, manifest):
                 text = f"its control plane and MachineDeployments are made from a ClusterClass, and {reason}"

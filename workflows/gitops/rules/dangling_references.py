@@ -31,6 +31,8 @@ def check_references(tree: Tree) -> Iterator[VerifyFinding]:
         if any(problem.rule == "unread" and problem.severity is Severity.ERROR for problem in applier.findings):
             continue
         for item in applier.objects:
+            if item.unknown_version_reason:
+                continue
             for reference in list_references(item):
                 if not tree.resolve_reference(applier, reference.name, reference.points_to):
                     yield replace(_dangling_finding(tree, reference), missing_kind=reference.kind)

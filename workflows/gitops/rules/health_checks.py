@@ -22,7 +22,7 @@ _STARTUP_TIMEOUT_PATHS = {
 
 def check_startup_timeouts(tree: Tree) -> Iterator[VerifyFinding]:
     """Check every MachineHealthCheck, including those that Cluster API creates from a Cluster's topology."""
-    for applier, item in tree.checked_objects:
+    for applier, item in tree.readable_objects:
         if item.is_kind(CLUSTER):
             for check in topology.derive_health_checks(tree, applier, item):
                 yield from _check_timeout(check)

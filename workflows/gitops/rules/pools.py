@@ -29,7 +29,7 @@ _ON_DELETE_WARNING = "rollout strategy is OnDelete: runs skip it, and its machin
 
 def check_pools(tree: Tree) -> Iterator[VerifyFinding]:
     """Check the strategy and size of each pool, and warn about machines and control planes that no run can manage."""
-    for applier, manifest in tree.checked_objects:
+    for applier, manifest in tree.readable_objects:
         if manifest.is_pool:
             yield from _pool_findings(tree, applier, manifest, pool=manifest)
         elif _is_unsupported_control_plane(manifest):

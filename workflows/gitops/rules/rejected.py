@@ -271,7 +271,7 @@ def _orphaning_selectors(new: Object, old: Object) -> Iterator[tuple[SourceLocat
 def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield a finding for each reason why a CRD's schema or a webhook would reject a new or edited object."""
     earlier = {(id(applier), id(item)): old for (applier, item), (_, old) in pair_with_base_objects(tree, before)}
-    for applier, item in tree.checked_objects:
+    for applier, item in tree.readable_objects:
         if not item.is_checked_kind:
             continue
         if any(check_moved_fields(item)):

@@ -70,6 +70,7 @@ OBJECT_RULES: tuple[Rule, ...] = (
     appliers.check_applied_twice,
     appliers.check_git_ignored_files,
     spelling.check_spelling,
+    spelling.check_api_versions,
     check_build_errors,
 )
 """The rules that check each object as it would be applied, after kustomize or Helm has built it."""

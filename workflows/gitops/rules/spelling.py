@@ -1,4 +1,4 @@
-"""Detect a misspelt API group or kind, or a field of another API version, which would pass every other rule."""
+"""Detect what would pass every other rule: a misspelt group or kind, a too new API version, or another one's field."""
 
 from collections.abc import Iterable, Iterator
 from difflib import get_close_matches, ndiff
@@ -7,7 +7,7 @@ from functools import lru_cache
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, Kind
 from guards.kube.capi.control_planes import registry
 from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, INFRASTRUCTURE_REF_PATH
-from workflows.gitops.findings import VerifyFinding, make_error
+from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import CHECKED_KINDS, Object
 from workflows.gitops.tree import Tree
 
@@ -32,10 +32,18 @@ _KUBERMATIC_API_VERSION = "cluster.k8s.io/v1alpha1"
 
 def check_spelling(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield an error for each object with a mistyped apiVersion or kind, or with a field of another API version."""
-    for _, manifest in tree.checked_objects:
+    for _, manifest in tree.readable_objects:
         if not manifest.is_checked_kind:
             yield from _check_unrecognized_kind(manifest)
         yield from check_moved_fields(manifest)
+
+
+def check_api_versions(tree: Tree) -> Iterator[VerifyFinding]:
+    """Yield a warning for each object that the other rules leave out because its API version is too new."""
+    for _, manifest in tree.checked_objects:
+        if reason := manifest.unknown_version_reason:
+            text = f"{reason}; its spec is not verified until you upgrade capi-rollout"
+            yield make_warning("unread", manifest, manifest.place("apiVersion"), text)
 
 
 def _check_unrecognized_kind(manifest: Object) -> Iterator[VerifyFinding]:

@@ -49,7 +49,7 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
         reader = SuccessorReader(tree, capabilities)
         successors_by_manifest = []
         all_successors: list[Successor] = []
-        for applier, manifest in tree.checked_objects:
+        for applier, manifest in tree.readable_objects:
             successors = list(reader.successors(applier, manifest))
             successors_by_manifest.append((applier, manifest, successors))
             all_successors += successors
@@ -59,7 +59,7 @@ def check_successors(tree: Tree) -> Iterator[VerifyFinding]:
             findings += evaluator.evaluate(applier, manifest, successors, selected_rules)
 
         # Having read every pool, the reader now knows which templates and Servers none of them uses.
-        for applier, manifest in tree.checked_objects:
+        for applier, manifest in tree.readable_objects:
             findings += evaluator.evaluate(applier, manifest, reader.unused_successors(manifest), selected_rules)
     return iter(dict.fromkeys(findings))  # drop duplicates, which arise when pools share a template
 

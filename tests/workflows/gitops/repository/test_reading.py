@@ -33,7 +33,7 @@ def test_anchors_and_merge_keys_are_resolved_and_dates_stay_strings() -> None:
         (b"%YAML 1.1", "not-yaml"),
         (b"kind: 7\napiVersion: [x]\nmetadata: text\n", ""),
         (b"apiVersion: cluster.x-k8s.io/v1beta2\nkind: MachineDeployment\nmetadata: 3\nspec: [x]\n", "malformed"),
-        (b"apiVersion: cluster.x-k8s.io/v1\nkind: MachineDeployment\nmetadata: {name: w}\n", "malformed"),
+        (b"apiVersion: cluster.x-k8s.io/v1\nkind: MachineDeployment\nmetadata: {name: w}\n", "unread"),
         (b"apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources: {a: b}\npatches: 3\n", ""),
         (b"apiVersion: v1\nkind: List\nitems: [3, {kind: Secret, apiVersion: v1, data: 3}]\n", ""),
     ],

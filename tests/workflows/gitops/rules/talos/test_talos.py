@@ -183,14 +183,17 @@ def test_verify_checks_max_surge_replica_count_and_references_of_a_community_tal
     assert said(tree(tmp_path, text.replace(old, new) if old else text)) == expected
 
 
-@pytest.mark.parametrize("version", ["v1alpha2", "v1", "v2"])
-def test_verify_reports_a_talos_control_plane_with_an_unknown_api_version_as_malformed(
-    version: str, tmp_path: Path
+@pytest.mark.parametrize(
+    ("version", "expected"),
+    [("v1alpha2", ("malformed", "error")), ("v1", ("unread", "warning")), ("v2", ("unread", "warning"))],
+)
+def test_talos_control_plane_is_malformed_at_an_older_api_version_and_not_known_at_a_newer_one(
+    version: str, expected: tuple[str, str], tmp_path: Path
 ) -> None:
     text = CLUSTER.replace(
         "cluster.x-k8s.io/v1alpha3\nkind: TalosControlPlane", f"cluster.x-k8s.io/{version}\nkind: TalosControlPlane"
     )
-    assert said(tree(tmp_path, text)) == {("malformed", "error")}
+    assert said(tree(tmp_path, text)) == {expected}
 
 
 def test_pool_version_is_checked_against_the_talos_config_of_its_own_cluster(tmp_path: Path) -> None:
