@@ -36,7 +36,7 @@ COMPLETED = {"workflows.argoproj.io/completed": "true"}
 CONTROLLERS = {
     CORE: "v1.14.2",
     "cluster-api-control-plane-talos-controller": "v0.5.13",
-    "workflow-controller": "v3.7.18",
+    "workflow-controller": "v4.1.8",
 }
 
 
