@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 
 TARGET = Path(__file__).parents[1] / "workflows" / "gitops" / "edits" / "talos_schemas.yaml"
-_KEPT = (
+CONSTRAINTS = (
     *("type", "format", "required", "enum", "pattern", "default", "minimum", "maximum"),
     *("minLength", "maxLength", "minItems", "maxItems", "minProperties", "x-kubernetes-int-or-string"),
 )
@@ -23,7 +23,7 @@ type Schema = dict[str, Any]
 
 def reduce_schema(schema: Schema, seen: dict[str, Schema]) -> Schema:
     """Return the constraints that `verify` checks. Equal schemas become one object, which YAML writes only once."""
-    reduced = {key: schema[key] for key in _KEPT if key in schema}
+    reduced = {key: schema[key] for key in CONSTRAINTS if key in schema}
     if "properties" in schema:
         reduced["properties"] = {key: reduce_schema(field, seen) for key, field in schema["properties"].items()}
     reduced |= {key: reduce_schema(schema[key], seen) for key in ("items", "additionalProperties") if key in schema}

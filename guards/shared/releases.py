@@ -2,7 +2,8 @@
 
 One rule holds for a release that is newer than `Component.newest`, and for an API version that is newer than those of
 its `Api`: it is not taken for another program or for an absent one, and its objects are not called malformed. The
-answer is `Component.describe_unknown`. The manual's tables of versions are generated from this module.
+answer is `Component.describe_unknown`, or `Api.explain_newer`.
+The manual's tables of versions are generated from this module.
 """
 
 import re
@@ -31,7 +32,8 @@ class Api(NamedTuple):
         if not self.is_newer(version):
             return ""
         newest = max(self.versions, key=_order_of)
-        return f"{self.group}/{version} is not known: the newest known API version is {newest}"
+        releases = " and ".join(f"{each.name} {each.newest}" for each in _COMPONENTS_BY_API[self])
+        return f"{self.group}/{version} is not known: the newest known API version is {newest} (known up to {releases})"
 
 
 def _order_of(api_version: str) -> tuple[int, str, int]:
@@ -51,7 +53,7 @@ class Component:
     oldest: tuple[Version, ...] = ()
     """The oldest supported release, or one for each line if they differ. Empty if any is supported."""
     api: Api | None = None
-    """None for a control-plane provider, whose adapters name its API versions."""
+    """None for a provider of Cluster API, whose kinds are in `_COMPONENTS_BY_API`."""
 
     @property
     def lines(self) -> tuple[Version, ...]:
@@ -80,7 +82,7 @@ class Component:
         return f"capi-rollout knows {self.name} up to {self.newest}"
 
     def describe_unknown(self, release: Version | str) -> str:
-        """Return the answer for a release, or an API version, that is not known."""
+        """Return the answer for a release that is not known."""
         return f"{self.name} {release} is not known: the newest known release is {self.newest}"
 
 
@@ -212,10 +214,28 @@ COMPONENTS = (
 )
 
 
-def find_component(group: str, kind: str) -> Component | None:
-    """Return the component whose `Api` has this kind, or None."""
-    for component in COMPONENTS:
-        api = component.api
-        if api and api.group == group and (not api.kinds or kind in api.kinds):
-            return component
-    return None
+_CONTROL_PLANE_GROUP = "controlplane.cluster.x-k8s.io"
+_BOOTSTRAP_GROUP = "bootstrap.cluster.x-k8s.io"
+_KUBEADM_VERSIONS = ("v1beta1", "v1beta2")
+_TALOS_VERSIONS = ("v1alpha3", "v1beta1", "v1beta2")
+_COMPONENTS_BY_API: dict[Api, tuple[Component, ...]] = {
+    **{component.api: (component,) for component in COMPONENTS if component.api},
+    Api(_CONTROL_PLANE_GROUP, _KUBEADM_VERSIONS, ("KubeadmControlPlane", "KubeadmControlPlaneTemplate")): (
+        CLUSTER_API,
+    ),
+    Api(_BOOTSTRAP_GROUP, _KUBEADM_VERSIONS, ("KubeadmConfig", "KubeadmConfigTemplate")): (CLUSTER_API,),
+    Api(_CONTROL_PLANE_GROUP, _TALOS_VERSIONS, ("TalosControlPlane", "TalosControlPlaneTemplate")): (
+        TALOS_CONTROL_PLANE,
+        COMMUNITY_CONTROL_PLANE,
+    ),
+    Api(_BOOTSTRAP_GROUP, _TALOS_VERSIONS, ("TalosConfig", "TalosConfigTemplate")): (
+        TALOS_BOOTSTRAP,
+        COMMUNITY_BOOTSTRAP,
+    ),
+}
+"""The components that may serve each API. An API version does not show which of the Talos providers does."""
+
+
+def find_api(group: str, kind: str) -> Api | None:
+    """Return the known API that has this kind, or None."""
+    return next((api for api in _COMPONENTS_BY_API if api.group == group and kind in (api.kinds or (kind,))), None)

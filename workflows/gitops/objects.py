@@ -20,7 +20,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
-from guards.shared.releases import CLUSTER_API, Api
+from guards.shared.releases import find_api
 from workflows.manifests.kinds import EVENT_SOURCE, SENSOR
 
 FLUX_KUSTOMIZE_GROUP = "kustomize.toolkit.fluxcd.io"
@@ -137,7 +137,7 @@ class Object:
 
         The fields of such an object may have moved or changed their meaning, so no rule reads its spec.
         """
-        api = _find_api(self.group, self.kind)
+        api = find_api(self.group, self.kind)
         return api.explain_newer(self.version) if api else ""
 
     @property
@@ -199,14 +199,6 @@ class Object:
 def adapters_of(kind: str) -> tuple[Adapter, ...]:
     """Return the adapters that have a control plane or a template of this kind, newest API version first."""
     return tuple(adapter for adapter, _ in _PROVIDER_KINDS.get(kind, ()))
-
-
-def _find_api(group: str, kind: str) -> Api | None:
-    """Return the known API versions of a kind of Cluster API, or of a supported provider."""
-    if group == CLUSTER.group:
-        return CLUSTER_API.api
-    kinds = [own_kind for _, own_kind in _PROVIDER_KINDS.get(kind, ()) if own_kind.group == group]
-    return Api(group, tuple(version for each in kinds for version in each.versions)) if kinds else None
 
 
 def find_layout(kind: str, version: str) -> Adapter:

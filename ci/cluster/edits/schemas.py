@@ -7,6 +7,7 @@ from typing import Any
 from ci.cluster import kube
 from ci.cluster.edits.values import Schema
 from ci.cluster.settings import ROOT
+from ci.talos_schemas import CONSTRAINTS
 
 TARGET = ROOT / "workflows" / "gitops" / "edits" / "schemas.json"
 KINDS = {
@@ -17,10 +18,6 @@ KINDS = {
     "TalosConfigTemplate": "bootstrap",
     "MachineDeployment": "",
 }
-_KEPT = (
-    *("type", "format", "required", "enum", "pattern", "default", "minimum", "maximum"),
-    *("minLength", "maxLength", "minItems", "maxItems", "minProperties", "x-kubernetes-int-or-string"),
-)
 
 
 def of(kind: str, group: str) -> dict[str, Schema]:
@@ -36,7 +33,7 @@ def write() -> None:
     taken: Counter[str] = Counter()
 
     def named(schema: Schema, name: str) -> str:
-        found: dict[str, Any] = {key: schema[key] for key in _KEPT if key in schema}
+        found: dict[str, Any] = {key: schema[key] for key in CONSTRAINTS if key in schema}
         if "properties" in schema:
             found["properties"] = {key: named(each, key) for key, each in schema["properties"].items()}
         found |= {key: named(schema[key], name) for key in ("items", "additionalProperties") if key in schema}

@@ -10,7 +10,7 @@ from guards.kube.access import Kind
 from guards.kube.api import answers
 from guards.kube.api.calls import RequestSender
 from guards.kube.errors import NotFound, NotServed, UnknownApi
-from guards.shared.releases import find_component
+from guards.shared.releases import find_api
 
 
 class Discovery:
@@ -44,20 +44,20 @@ class Discovery:
         if cached is not None and cached.versions[0] in served:
             return cached
 
-        too_new = _select_too_new(group, name, served)
+        too_new = _explain_too_new(group, name, served)
         for version in served:
             if version not in too_new and (plural := self._fetch_plural(group, version, name)):
                 kind = Kind(name, group, plural=plural, versions=(version,))
                 self._kinds[group, name] = kind
                 return kind
-        for version in too_new:
+        for version, answer in too_new.items():
             if self._fetch_plural(group, version, name):
-                raise _unknown_api_error(group, name, version)
+                raise UnknownApi(f"{name}: {answer}; upgrade capi-rollout")
         raise NotServed(f"{name}: {group} is served at {', '.join(served)}, without this kind: is its CRD installed?")
 
     def reject_unknown_api(self, kind: Kind) -> None:
         """Raise UnknownApi if that is why the kind was not found. Another program can keep the group's old version."""
-        if _select_too_new(kind.group, kind.name, self._versions_by_group.get(kind.group, ())):
+        if _explain_too_new(kind.group, kind.name, self._versions_by_group.get(kind.group, ())):
             self._kinds.pop((kind.group, kind.name), None)
             with suppress(NotServed):
                 self.find_kind(kind.group, kind.name)
@@ -88,12 +88,7 @@ class Discovery:
             return ""  # this version was removed between two requests
 
 
-def _select_too_new(group: str, name: str, versions: tuple[str, ...]) -> list[str]:
-    component = find_component(group, name)
-    return [version for version in versions if component and component.api and component.api.is_newer(version)]
-
-
-def _unknown_api_error(group: str, name: str, version: str) -> UnknownApi:
-    component = find_component(group, name)
-    assert component, "only the API of a component can be too new"
-    return UnknownApi(f"{name}: {component.describe_unknown(f'with {group}/{version}')}; upgrade capi-rollout")
+def _explain_too_new(group: str, name: str, versions: tuple[str, ...]) -> dict[str, str]:
+    """Return the answer for each of the kind's versions that is newer than the known ones."""
+    api = find_api(group, name)
+    return {version: api.explain_newer(version) for version in versions if api and api.is_newer(version)}

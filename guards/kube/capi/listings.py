@@ -12,7 +12,7 @@ from guards.kube.errors import Malformed, NotFound, UnknownApi
 from guards.kube.fields import attribute_to_object, describe_object, get_str, require_str
 from guards.kube.ports import ManagementCluster, Object
 from guards.kube.rate_limit import RateLimiter
-from guards.shared.releases import Api
+from guards.shared.releases import find_api
 
 type ObjectParser[T] = Callable[[Object, str], T]
 """The type of a function that parses a Kubernetes object, given the API version at which it was served."""
@@ -132,7 +132,8 @@ def read_api_version(item: Object, kind: Kind) -> str:
     """Return the API version at which an object was served. An upgrade may change it between two requests."""
     version = require_str(item, "apiVersion").rpartition("/")[2]
     if version not in kind.versions:
-        if reason := Api(kind.group, kind.versions).explain_newer(version):
+        api = find_api(kind.group, kind.name)
+        if api and (reason := api.explain_newer(version)):
             raise UnknownApi(f"{describe_object(item)}: {reason}; upgrade capi-rollout")
         raise Malformed(
             f"{describe_object(item)}: apiVersion is {item['apiVersion']}, expected {' or '.join(kind.versions)}"

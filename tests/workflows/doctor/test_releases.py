@@ -104,7 +104,8 @@ def test_doctor_fails_on_an_unknown_api_version(
     done = run("doctor", "-o", "json")
     (row,) = (row for row in json.loads(done.stdout)["checks"] if row["check"] == check)
     assert (done.exit_code, row["result"]) == (Exit.REFUSED, "bad")
-    assert component.describe_unknown(f"with {api[0]}/{api[1]}") in row["seen"]
+    assert f"{api[0]}/{api[1]} is not known" in row["seen"]
+    assert f"{component.name} {component.newest}" in row["seen"]
 
 
 @pytest.mark.thorough

@@ -1,14 +1,17 @@
 """A kind that is served only at an invented next API version is not known. It is neither absent nor malformed."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.exits import Exit
 from guards.kube import access
 from guards.kube.access import Kind
 from guards.kube.api.client import Client
+from guards.kube.capi.control_planes.registry import KINDS
 from guards.kube.errors import NotServed, UnknownApi
 from guards.shared import releases
-from guards.shared.releases import Component, find_component
+from guards.shared.releases import Component, find_api
 from guards.shared.storage import StorageKind
 from guards.storage.longhorn import reading as longhorn
 from guards.storage.unguarded.policy import VolumePolicy
@@ -17,9 +20,15 @@ from tests.support.api.faulty import Faulty, failure, reply
 from workflows.connect.volumes import detect
 from workflows.manifests.kinds import SENSOR
 
+TALOS_CONFIG = replace(access.TALOS_CONFIG, versions=KINDS["TalosControlPlane"].versions)
 CASES = [
     (releases.CLUSTER_API, access.MACHINE, "v1beta3"),
     (releases.CLUSTER_API, access.CLUSTER, "v1"),
+    (releases.CLUSTER_API, KINDS["KubeadmControlPlane"], "v1beta3"),
+    (releases.TALOS_CONTROL_PLANE, KINDS["TalosControlPlane"], "v1beta3"),
+    (releases.COMMUNITY_CONTROL_PLANE, KINDS["TalosControlPlane"], "v1"),
+    (releases.TALOS_BOOTSTRAP, TALOS_CONFIG, "v1beta3"),
+    (releases.COMMUNITY_BOOTSTRAP, TALOS_CONFIG, "v1"),
     (releases.ARGO_WORKFLOWS, access.WORKFLOW, "v1beta1"),
     (releases.ARGO_EVENTS, SENSOR, "v1alpha2"),
     (releases.ROOK, MARKER_KINDS[StorageKind.ROOK], "v2alpha1"),
@@ -40,11 +49,9 @@ def serve(server: Faulty, kind: Kind, *versions: str) -> None:
 
 
 def test_the_cases_cover_each_api_and_agree_with_it() -> None:
-    assert {case[0] for case in CASES} == {each for each in releases.COMPONENTS if each.api}
-    for component, kind, _ in CASES:
-        assert find_component(kind.group, kind.name) is component
-        assert component.api
-        assert set(component.api.versions) == set(kind.versions)
+    assert {case[0] for case in CASES} == set(releases.COMPONENTS) - {releases.KUBERNETES, releases.TALOS}
+    for _, kind, _ in CASES:
+        assert set(find_api(kind.group, kind.name).versions) == set(kind.versions)
 
 
 @each_case
