@@ -8,10 +8,11 @@ import pytest
 
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW, Kind
-from guards.kube.errors import NotServed, VersionRegressed
+from guards.kube.errors import NotServed, UnknownApi, VersionRegressed
 from guards.kube.ports import Object
 from guards.output.journal import Journal
 from guards.shared.naming import triggered_workflow_name
+from guards.shared.releases import CLUSTER_API
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
 from guards.steps import Environment, run_step
@@ -165,6 +166,19 @@ def test_step_fails_without_a_retry_if_the_api_serves_older_data_after_an_etcd_r
     ending = Run(simulation).step("workers", scope="workers")
     assert ending.exit is Exit.REFUSED, "not retried: another process would know nothing of the newer state"
     assert "list machines: stale list" in ending.sentence
+
+
+class NewerClusterApi(Simulation):
+    def _negotiate_version(self, kind: Kind) -> str:
+        if kind is MACHINE:
+            raise UnknownApi(CLUSTER_API.describe_unknown("with cluster.x-k8s.io/v1beta3"))
+        return super()._negotiate_version(kind)
+
+
+def test_run_under_an_unknown_api_version_exits_78_and_names_the_newest_known_release() -> None:
+    ending = Run(NewerClusterApi()).step("preflight")
+    assert ending.exit is Exit.CONTRACT
+    assert str(CLUSTER_API.newest) in ending.sentence
 
 
 class NoMachines(Simulation):
