@@ -43,7 +43,7 @@ def known_releases(page: str) -> str:
 def _component_row(component: Component) -> tuple[str, ...]:
     name = component.name[0].upper() + component.name[1:]
     api_versions = ", ".join(f"`{version}`" for version in component.api.versions) if component.api else ""
-    return name, _oldest(component), str(component.newest), api_versions
+    return name, _oldest(component), _either((*component.last_patches, component.newest)), api_versions
 
 
 def _talos_row(talos: Version) -> tuple[str, ...]:

@@ -52,6 +52,8 @@ class Component:
     """The newest known release. Without a patch number, it stands for all patches of that minor release."""
     oldest: tuple[Version, ...] = ()
     """The oldest supported release, or one for each line if they differ. Empty if any is supported."""
+    last_patches: tuple[Version, ...] = ()
+    """The newest known release of each earlier line that may still get patches."""
     api: Api | None = None
     """None for a provider of Cluster API, whose kinds are in `_COMPONENTS_BY_API`."""
 
@@ -61,8 +63,9 @@ class Component:
         return tuple(version.minor for version in self.oldest)
 
     def is_newer(self, version: Version) -> bool:
-        """Return whether the version is newer than every known release."""
-        return version[: len(self.newest)] > self.newest
+        """Return whether the version is newer than every known release, or than those of its line."""
+        is_later_patch = any(last.minor == version.minor and version > last for last in self.last_patches)
+        return is_later_patch or version[: len(self.newest)] > self.newest
 
     def required_upgrade(self, version: Version) -> Version | None:
         """Return the nearest supported release if the version is too old, and otherwise None."""
@@ -127,7 +130,10 @@ CLUSTER_API = Component(
 """The kubeadm providers are part of it."""
 
 TALOS_CONTROL_PLANE = Component(
-    "Sidero Labs' Talos control-plane provider", oldest=(Version(0, 5, 13), Version(0, 6, 0)), newest=Version(0, 6, 0)
+    "Sidero Labs' Talos control-plane provider",
+    oldest=(Version(0, 5, 13), Version(0, 6, 0)),
+    newest=Version(0, 6, 0),
+    last_patches=(Version(0, 5, 14),),
 )
 COMMUNITY_CONTROL_PLANE = Component(
     "the community's Talos control-plane provider", oldest=(Version(0, 8, 0),), newest=Version(0, 13, 0)
