@@ -255,6 +255,7 @@ class Pool:
     provider_doubt: str = ""  # why it is unclear which provider runs a control plane
     api_version: str = ""  # at which a control plane was read
     backs_off: bool = True  # its controller waits longer and longer between retries while the gate rejects its writes
+    withdraws_removals: bool = False  # its provider takes `etcd-leaving` away again if the member has not left
     removal_order: tuple[str, ...] = ()
     """For a control plane: its Machine names, in the order in which the provider removes them.
 

@@ -34,7 +34,7 @@ class Fingerprints:
     `empty_paths` lists the empty fields for callers that need to match the provider.
     """
 
-    hash_by_field: Mapping[str, str]  # without the fields that are absent, null or empty
+    hash_by_field: Mapping[str, str]  # without the fields that are absent, null, false or empty
     empty_paths: frozenset[str] = field(default=frozenset(), compare=False)  # the fields that are present but empty
 
 
@@ -44,7 +44,7 @@ def talos_fingerprints(spec: Mapping[str, object]) -> Fingerprints:
     empty_paths: set[str] = set()
     for key, value in sorted(spec.items()):
         normalized = _normalize_field(key, value)
-        if not _is_empty(normalized):
+        if not _is_empty(normalized) and normalized is not False:  # Go's plain booleans are false if absent
             hashes[key] = hash_json(normalized)
         empty_paths.update(_empty_paths(value, key))
     return Fingerprints(hashes, frozenset(empty_paths))

@@ -148,6 +148,37 @@ def test_a_withdrawn_removal_is_not_repeated_while_another_member_is_down():
     assert [machine.name for machine in cluster.machines(cluster.control_plane) if not machine.deleted] == CP
 
 
+@pytest.mark.parametrize("fault", ["a failing check", "a member that is down"])
+def test_a_second_attempt_that_follows_at_once_cannot_reuse_the_first_permit(fault):
+    cluster, failures = Hooked("cp", hooks=HOOKS, provider_line="0.6"), []
+    cluster.check(lambda: not failures)
+    machine, reconcile = cluster.machine("cp-1"), cluster.reconcile
+    hang_leaving(cluster, "cp-1", 30)
+
+    def withdraw_and_try_again():
+        for _ in range(2):
+            cluster.control_plane.watched_state = None
+            reconcile(cluster.control_plane)
+
+    if fault == "a failing check":
+        cluster.on_removal("cp-1", cluster.after, 5, failures.append, fault)
+    else:
+        cluster.on_removal("cp-1", cluster.after, 5, faults.not_ready, cluster, "cp-3")
+    cluster.on_removal("cp-1", cluster.after, 29, withdraw_and_try_again)
+    cluster.run(300, **TALOS, **PATIENT)
+    assert (machine.etcd_leave_failures, machine.deleted) == (0, None)
+
+
+def test_a_stop_after_a_withdrawal_warns_that_the_before_hooks_have_run():
+    cluster, failures = Hooked("cp", hooks=HOOKS, provider_line="0.6"), []
+    cluster.check(lambda: not failures)
+    hang_leaving(cluster, "cp-1", 120)
+    cluster.on_removal("cp-1", failures.append, "storage")
+    run = cluster.run(400, **TALOS, **PATIENT)
+    cluster.stop_run()
+    assert "nothing undoes their work" in run.log + run.sentence
+
+
 def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that_it_replaced():
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
 

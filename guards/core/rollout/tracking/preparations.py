@@ -93,6 +93,9 @@ def _describe_hooks(round_: Round) -> str:
 
 def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
+    if _may_be_withdrawn(poll, machine_name):
+        return False
+
     began_at = preparation.started_at.replace(microsecond=0)  # Kubernetes stores whole seconds
     for record in tracked_records(poll).replacements:
         is_its_update = record.is_in_place and record.successor_name == machine_name
@@ -101,6 +104,14 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
         if record.removal_started_at and record.removal_started_at >= began_at:
             return True
     return all(machine.name != machine_name for machine in poll.snapshot.machines)
+
+
+def _may_be_withdrawn(poll: Poll, machine_name: str) -> bool:
+    """Return whether the machine has only `etcd-leaving`, from a provider that may take that away again."""
+    machine = poll.snapshot.find_machine(machine_name)
+    if machine is None or machine.deleting_since or not machine.is_leaving_etcd:
+        return False
+    return any(pool.withdraws_removals for pool in poll.snapshot.pools)
 
 
 def _update_hold(poll: Poll, machine_name: str, previous: Preparation) -> Preparation:

@@ -159,6 +159,7 @@ class Adapter(ABC):
     remediable: bool  # whether a run may reboot or delete stuck machines, which needs the Talos API
     remediates_itself: bool = False  # it deletes Machines that fail a MachineHealthCheck, which the gate admits
     backs_off: bool = True  # it waits longer and longer between retries while the gate rejects its write
+    withdraws_removals: bool = False  # it takes `etcd-leaving` away again if the member has not left
     event: str  # the prefix of the names under which the EventSource publishes changes to this kind
     labelled: bool = True  # the Sensor reads the Cluster's name from the cluster-name label, not the owner reference
 

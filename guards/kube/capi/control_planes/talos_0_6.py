@@ -4,7 +4,7 @@ Like 0.5, it sets `etcd-leaving` before it removes an etcd member, so the same g
 
 - It chooses its next machine by health and by failure domain.
 - It backs off after a rejected write, where 0.5 retries every 10 s.
-- It takes `etcd-leaving` away again if the member is still listed. `gate.machines.tracking` allows for that.
+- It takes `etcd-leaving` away again if the member is still listed, and then starts over.
 - It goes on without its infrastructure template, which it needs only to create a machine.
 
 Source: controllers/{scale,controlplane,remediation,taloscontrolplane_controller}.go of that provider, v0.6.0.
@@ -53,5 +53,6 @@ TALOS_0_6 = Talos06Adapter(
     image=TALOS.image,
     gate=TALOS.gate,
     remediable=True,
+    withdraws_removals=True,
     event=TALOS.event,
 )

@@ -6,6 +6,7 @@ import pytest
 
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Pool, Snapshot
+from guards.kube.capi.fingerprints import talos_fingerprints
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation
@@ -91,3 +92,10 @@ def test_run_reads_talos_configs_with_the_old_api_version_until_the_control_plan
     snapshot = observer.poll()
     assert control_plane(snapshot).provider == "talos"
     assert not is_outdated(snapshot, control_plane(snapshot))
+
+
+@pytest.mark.parametrize("field", ["restrictJoin", "resetOnDelete"])
+def test_a_boolean_that_is_false_equals_an_absent_one(field: str) -> None:
+    absent = talos_fingerprints({"generateType": "controlplane"})
+    assert talos_fingerprints({"generateType": "controlplane", field: False}) == absent
+    assert talos_fingerprints({"generateType": "controlplane", field: True}) != absent
