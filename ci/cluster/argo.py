@@ -8,7 +8,7 @@ from ci.cluster import kube, render
 from ci.cluster.processes import Program, run, start
 from ci.cluster.settings import ARGO_NAMESPACE, BIN, PKI, pins
 
-MODULE = "github.com/argoproj/argo-workflows/v3"
+MODULE = f"github.com/argoproj/argo-workflows/{pins()['ARGO_WF_VERSION'].partition('.')[0]}"
 RBAC = {"ServiceAccount", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"}
 EXECUTOR_RIGHTS = [{"apiGroups": ["argoproj.io"], "resources": ["workflowtaskresults"], "verbs": ["create", "patch"]}]
 EXECUTOR = {

@@ -62,7 +62,7 @@ build_k8s() {
 }
 build_argo() { # not a wrapper: module zips carry no symbolic links, and signal_linux.go of the executor is one
   needs_build argo "$ARGO_WF_VERSION" || return 0
-  local module=github.com/argoproj/argo-workflows/v3 source="$bin/.wrap/argo"
+  local module=github.com/argoproj/argo-workflows/${ARGO_WF_VERSION%%.*} source="$bin/.wrap/argo"
   rm -rf "$source"; cp -r "$(moddir "$module@$ARGO_WF_VERSION")" "$source"; chmod -R u+w "$source"; cd "$source"
   ln -sf signal_darwin.go workflow/executor/osspecific/signal_linux.go
   mkdir -p ui/dist/app; echo 'built without the web interface' > ui/dist/app/index.html   # embedded by cmd/argo
@@ -101,7 +101,7 @@ build_events() {
   gobuild -ldflags "-s -w -X $module.version=$ARGO_EVENTS_VERSION" -o "$bin/argo-events" "$module/cmd"
   keep events; built events "$ARGO_EVENTS_VERSION"
 }
-build_nats() { # the bus of Argo Events; the version that its 1.9.11 names "latest"
+build_nats() { # the bus of Argo Events; the version that it names "latest"
   needs_build nats "$NATS_VERSION" || return 0
   install_tool "github.com/nats-io/nats-server/v2@$NATS_VERSION"
   built nats "$NATS_VERSION"
