@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from ci.cluster import kube, pods, render
 from ci.cluster.images import IMAGES, single_program
 from ci.cluster.processes import Program, run
-from ci.cluster.settings import ARGO_NAMESPACE, BIN, PKI, STATE, node_ip, pins
+from ci.cluster.settings import ARGO_NAMESPACE, BIN, STATE, node_ip, pins
 
 MODULE = "github.com/argoproj/argo-events"
 NAMESPACE = "argo-events"
@@ -29,10 +29,8 @@ class Nats:
     monitor: int
 
     def program(self) -> Program:
-        # The JetStream client of Argo Events always uses TLS.
         flags = f"""--addr 0.0.0.0 --port {self.port} --http_port {self.monitor}
-            --jetstream --store_dir {STATE / "nats" / self.name}
-            --tls --tlscert {PKI / "nats.crt"} --tlskey {PKI / "nats.key"}"""
+            --jetstream --store_dir {STATE / "nats" / self.name}"""
         argv = (str(BIN / "nats-server"), *flags.split())
         return Program(self.name, argv, lambda: kube.http_ok(f"http://127.0.0.1:{self.monitor}/healthz"))
 

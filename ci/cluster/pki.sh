@@ -21,7 +21,6 @@ cert apiserver "/CN=kube-apiserver" serverAuth "$san,IP:127.0.0.1,IP:10.96.0.1,I
 cert apiserver-kubelet-client "/O=system:masters/CN=kube-apiserver-kubelet-client" clientAuth
 cert kubelet-server "/CN=$node" serverAuth "DNS:$node,IP:127.0.0.1,IP:$node_ip"
 mkdir webhook; cert webhook/tls "/CN=local-webhooks" serverAuth "DNS:localhost,IP:127.0.0.1"
-cert nats "/CN=nats" serverAuth "DNS:localhost,IP:127.0.0.1,IP:$node_ip"
 cert admin "/O=system:masters/CN=admin" clientAuth
 cert controller-manager "/CN=system:kube-controller-manager" clientAuth
 cert scheduler "/CN=system:kube-scheduler" clientAuth
