@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from ci.cluster.capi import CAPI, SIDERO
+from ci.cluster.capi import SIDERO
 from ci.cluster.settings import pins
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Snapshot
@@ -33,7 +33,6 @@ from tests.system.cluster.support.management import wait_for
 pytestmark = pytest.mark.cluster("tools")
 
 Modules = Callable[[str], Path]
-CAPI_MODULE = f"{CAPI}@{pins()['CAPI_VERSION']}"
 HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 UPDATING = "in-place-updates.internal.cluster.x-k8s.io/update-in-progress"
 PROVIDER = "system:serviceaccount:cacppt-system:default"
@@ -48,7 +47,7 @@ IMAGE = {
 
 @pytest.fixture(scope="module")
 def kubeconfig(tmp_path_factory: pytest.TempPathFactory, go_module: Modules) -> Iterator[Path]:
-    with management(tmp_path_factory.mktemp("community"), go_module(CAPI_MODULE), community_crds()) as path:
+    with management(tmp_path_factory.mktemp("community"), go_module, community_crds()) as path:
         yield path
 
 
@@ -179,7 +178,7 @@ def test_cluster_polling_adapts_when_crds_are_upgraded_to_the_community_provider
     for part, pin, kinds in (("control-plane", "CACPPT", TALOS_KINDS[:1]), ("bootstrap", "CABPT", TALOS_KINDS[1:])):
         module = go_module(f"{SIDERO}-{part}-provider-talos@{pins()[f'{pin}_VERSION']}")
         older |= crds_in(module / "config/crd/bases", kinds, "v1alpha3")
-    with management(tmp_path, go_module(CAPI_MODULE), older) as kubeconfig:
+    with management(tmp_path, go_module, older) as kubeconfig:
         lab = Lab(kubeconfig)
         world = lab.simulated("talos")
         lab.store(world)

@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from ci.cluster.capi import CAPI
-from ci.cluster.settings import pins
 from guards.kube.access import BOOTSTRAP_GROUP, CONTROL_PLANE_GROUP
 from guards.kube.capi.observe import Observer
 from guards.output.journal import Journal
@@ -26,7 +24,7 @@ from tests.system.cluster.support.management import wait_for
 
 pytestmark = pytest.mark.cluster("tools")
 
-CRDS, CAPI_SOURCE = "CAPI_ROLLOUT_SIDEROLABS_CRDS", "CAPI_ROLLOUT_CAPI_SOURCE"
+CRDS = "CAPI_ROLLOUT_SIDEROLABS_CRDS"
 FIRST, SECOND = "homelab-cp-1", "homelab-cp-2"
 HELD = "held by capi-rollout"
 
@@ -38,9 +36,8 @@ def kubeconfig(tmp_path_factory, go_module) -> Iterator[Path]:
     else:
         groups = dict(zip(TALOS_KINDS, (CONTROL_PLANE_GROUP, BOOTSTRAP_GROUP, BOOTSTRAP_GROUP), strict=True))
         talos = {kind: schemaless_crd(kind, group, "v1alpha3", "v1beta1") for kind, group in groups.items()}
-    capi = Path(os.environ.get(CAPI_SOURCE) or go_module(f"{CAPI}@{pins()['CAPI_VERSION']}"))
     workflows = {"Workflow": schemaless_crd("Workflow", "argoproj.io", "v1alpha1")}
-    with management(tmp_path_factory.mktemp("siderolabs"), capi, talos | workflows) as path:
+    with management(tmp_path_factory.mktemp("siderolabs"), go_module, talos | workflows) as path:
         yield path
 
 

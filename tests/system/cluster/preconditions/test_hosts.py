@@ -37,9 +37,9 @@ from tests.support.hosts.racks import CP, NEW, WORKERS, Metal3, Rack, Sidero
 from tests.support.site import without_safeguards
 from tests.system.cluster.support.admission import path_of, until
 from tests.system.cluster.support.api import Object
-from tests.system.cluster.support.community import STRICT, TALOS_KINDS, Lab, crds_in
+from tests.system.cluster.support.community import STRICT, TALOS_KINDS, Lab, crds_in, management
 from tests.system.cluster.support.crds import schemaless
-from tests.system.cluster.test_community import Modules, management
+from tests.system.cluster.test_community import Modules
 from workflows.doctor.collect import _find_missing_permissions
 from workflows.manifests import rbac
 from workflows.manifests.metadata import RUNNER_ACCOUNT

@@ -1,7 +1,7 @@
 """A namespace on a private API server with the Talos providers' CRDs. No controller runs: tests write every object."""
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
@@ -9,6 +9,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from ci.cluster.capi import CAPI
+from ci.cluster.settings import pins
 from guards.kube.access import CLUSTER, MACHINE, pluralize_kind
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
@@ -25,18 +27,19 @@ from workflows.manifests.metadata import RUNNER_ACCOUNT
 from workflows.site import Site
 
 CRDS = "CAPI_ROLLOUT_COMMUNITY_CRDS"
+CAPI_SOURCE = "CAPI_ROLLOUT_CAPI_SOURCE"
 TALOS_KINDS = ("TalosControlPlane", "TalosConfig", "TalosConfigTemplate")
 STRICT = [("fieldValidation", "Strict")]
 INFRASTRUCTURE = {"version": "v1alpha3", "machines": "MetalMachine", "templates": "MetalMachineTemplate"}
 
 
-def crds_in(folder: Path, kinds: Iterable[str], stored_at: str) -> dict[str, Object]:
-    """Return the CRDs of these kinds whose storage version is `stored_at`, whatever their files are called."""
+def crds_in(folder: Path, kinds: Iterable[str], *stored_at: str) -> dict[str, Object]:
+    """Return the CRDs of these kinds whose storage version is in `stored_at`, whatever their files are called."""
     found, kinds = {}, tuple(kinds)
     for text in (path.read_text() for path in sorted(folder.glob("*.y*ml"))):
         if any(f"kind: {kind}\n" in text for kind in kinds):
             for each in yaml.load_all(text, yaml.CSafeLoader):
-                if each and each["kind"] == "CustomResourceDefinition" and stored_version(each)["name"] == stored_at:
+                if each and each["kind"] == "CustomResourceDefinition" and stored_version(each)["name"] in stored_at:
                     each["spec"].pop("conversion", None)  # its webhook is part of the controller
                     found[each["spec"]["names"]["kind"]] = each
     assert found.keys() >= set(kinds), f"{folder} lacks a CRD of {set(kinds) - found.keys()} at {stored_at}"
@@ -50,7 +53,7 @@ def stored_version(crd: Object) -> Object:
 def community_crds() -> dict[str, Object]:
     if not os.environ.get(CRDS):
         pytest.skip(f"{CRDS} does not name a folder with the community Talos providers' CRDs (ci/cluster/README.md)")
-    return crds_in(Path(os.environ[CRDS]), TALOS_KINDS, "v1beta1")
+    return crds_in(Path(os.environ[CRDS]), TALOS_KINDS, "v1beta1", "v1beta2")
 
 
 def schemaless_crd(kind: str, group: str, *versions: str) -> Object:
@@ -141,11 +144,12 @@ class Lab(Gate):
 
 
 @contextmanager
-def management(folder: Path, capi: Path, talos: dict[str, Object]) -> Iterator[Path]:
-    """Start a private API server with the CRDs of Talos and of the Cluster API in `capi`, and yield its kubeconfig.
+def management(folder: Path, go_module: Callable[[str], Path], talos: dict[str, Object]) -> Iterator[Path]:
+    """Start a private API server with the Cluster API and Talos CRDs, and yield its kubeconfig.
 
     KubeadmControlPlane is installed too: it makes the shared API group serve v1beta1 with any Talos provider.
     """
+    capi = Path(os.environ.get(CAPI_SOURCE) or go_module(f"{CAPI}@{pins()['CAPI_VERSION']}"))
     kinds = ("Cluster", "Machine", "MachineSet", "MachineDeployment", "MachineHealthCheck")
     core = crds_in(capi / "core/config/crd/bases", kinds, "v1beta2").values()
     kubeadm = crds_in(capi / "controlplane/kubeadm/config/crd/bases", ["KubeadmControlPlane"], "v1beta2").values()
