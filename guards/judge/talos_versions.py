@@ -25,7 +25,7 @@ from guards.judge.talos_version_sources import (
 )
 from guards.judge.versions import MAX_QUOTED_VERSION_CHARS, version_waiver_name
 from guards.shared.located import YamlNode
-from guards.shared.releases import TALOS, TALOS_RELEASES
+from guards.shared.releases import KUBERNETES, TALOS, TALOS_RELEASES
 from guards.shared.versions import Version, parse_minor_version
 
 _VERSIONS_WITH_NEW_DOCUMENTS = (Version(1, 12), Version(1, 14), Version(1, 15))
@@ -82,12 +82,14 @@ def kubernetes_too_new(successor: Successor) -> Iterator[RuleFinding]:
         return
 
     newest = TALOS_RELEASES[talos.version].newest_kubernetes
-    advice = "upgrade Talos too, in git"
-    if not talos.is_certain:
-        advice = "fine where the machines run a newer Talos than that"
-
     for kubernetes in _kubernetes_versions(successor):
         if kubernetes.version > newest:
+            if KUBERNETES.is_newer(kubernetes.version):
+                advice = f"{KUBERNETES.describe_unknown(kubernetes.version)}, and no known Talos runs a later one"
+            elif talos.is_certain:
+                advice = "upgrade Talos too, in git"
+            else:
+                advice = "fine where the machines run a newer Talos than that"
             text = f"{kubernetes.description}, at most {newest.tag} is supported by {talos.description}; {advice}"
             yield _make_finding(successor, talos, kubernetes, text)
 

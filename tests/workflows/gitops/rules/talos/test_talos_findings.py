@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.releases import KUBERNETES
 from tests.support.verify.trees import CLUSTER, application, line_of, report, ruled
 from tests.workflows.gitops.rules.talos.test_talos import patched, tree
 from workflows.gitops.rules.successors import check_successors as patches
@@ -65,3 +66,10 @@ def test_verify_reports_a_talos_patches_field_that_is_not_a_list(key: str, tmp_p
     (found,) = ruled(tmp_path, {"x.yaml": text}, patches)
     assert line_of(found).startswith(f"      {key}: ")
     assert found.description.startswith(f"{key} is not a list;")
+
+
+def test_kubernetes_that_no_known_talos_runs_is_not_known(tmp_path: Path) -> None:
+    version = KUBERNETES.newest.add_minors(1)
+    found = ruled(tmp_path, {"x.yaml": CLUSTER.replace("version: v1.36.1", f"version: {version.tag}.0")}, versions)
+    advice = {each.description.partition("; ")[2] for each in found if each.rule == "talos-version"}
+    assert advice == {f"{KUBERNETES.describe_unknown(version)}, and no known Talos runs a later one"}
