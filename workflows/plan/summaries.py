@@ -11,7 +11,7 @@ It draws on these fields:
 - `additions` are pools that are scaled up or new.
 - `hosts` are the hosts that the commits remove or power off.
 - `unread` lists changes that may replace machines, but could not be evaluated. With any of them, the headline must not
-  claim that nothing is replaced.
+  claim that nothing is replaced, and its count is a lower bound.
 - `not_checked` lists newly referenced templates that may exist only outside the repository.
 - `application_charts` are changed charts that were not rendered, and in which nothing points to Cluster API.
 """
@@ -120,7 +120,7 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
         else:
             rolling_counts.append(count)
 
-    to_replace = f"{format_count(sum(rolling_counts), 'machine')} to replace"
+    to_replace = f"{_lower_bound_prefix(plan)}{format_count(sum(rolling_counts), 'machine')} to replace"
     is_empty = not (plan.pools or plan.removals or plan.unread)
     if len(rolling_counts) > 1:
         if plan.enforced or plan.sequential:
@@ -139,6 +139,10 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
         yield f"{format_count(sum(addition.added for addition in plan.additions), 'machine')} to add"
     if plan.hosts:
         yield _describe_lost_hosts(plan)
+
+
+def _lower_bound_prefix(plan: Plan) -> str:
+    return "at least " if plan.unread else ""
 
 
 def _not_checked_suffix(plan: Plan) -> str:

@@ -11,13 +11,17 @@ from guards.core.lease_state import ReplacementDurations
 from guards.core.permits import Gate
 from tests.support.plan.enforced import GATED, SITE, change
 from tests.support.status.world import Person, parameters, reader
+from tests.support.verify.talos_versions import pools
 from tests.support.verify.trees import CLUSTER, newer
 from workflows import template
 from workflows.live.mode import DetectedMode
 from workflows.live.progress import PoolTimings, Source, estimate_time_left
+from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan, of_files
 from workflows.plan.markdown import render_markdown
+from workflows.plan.summaries import format_headline
+from workflows.site import load
 
 WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"
 
@@ -124,3 +128,28 @@ def test_plan_promises_a_run_for_the_workers_only_if_control_plane_machines_are_
     found = of_files(change(tmp_path, sized(8 - replicas), edited))
     (start,) = (each for each in found.insights if any(" submit " in command for command in each.commands))
     assert ("Its change triggers a run" in start.impact) is replaces
+
+
+def test_unread_control_plane_gives_a_lower_bound_and_no_run_of_the_workers_alone(tmp_path: Path) -> None:
+    unread = GATED.replace("/v1alpha3\nkind: TalosControlPlane\n", "/v1\nkind: TalosControlPlane\n")
+    found = of_files(change(tmp_path, GATED, newer("workers", "v1.35.0", unread)))
+    assert format_headline(found.clusters[0]).startswith("feasible: at least ")
+    (submit,) = (command for each in found.insights for command in each.commands if " submit " in command)
+    assert "--scope" not in submit
+
+
+@pytest.mark.parametrize(
+    ("provider", "version", "is_promised"),
+    [("", "v1alpha3", True), ("", "v1beta1", False), ("", "v1beta2", False), ("talos-community", "v1beta2", True)],
+)
+def test_plan_promises_a_run_only_if_the_trigger_watches_a_served_api_version(
+    tmp_path: Path, provider: str, version: str, is_promised: bool
+) -> None:
+    settings = {"controlPlaneProvider": provider} if provider else {}
+    document = {"image": {"tag": "1"}, "enforce": True, "clusters": [{"name": "lab"}]} | settings
+    (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(document))
+    site = load(tmp_path / "rollout.yaml")
+    text = f"{pools(version)}---\n{yaml.safe_dump_all([*build_gate_files(site)[POLICY_FILE], template.build(site)])}"
+    found = of_files(change(tmp_path / "tree", text, {"lab/all.yaml": text.replace("v1.35.1", "v1.35.2")}))
+    (start,) = (each for each in found.insights if "has a gate" in each.what)
+    assert ("Its change triggers a run" in start.impact) is is_promised

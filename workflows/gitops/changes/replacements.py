@@ -80,6 +80,7 @@ def _as_pool(manifest: Object) -> Pool:
     return replace(
         pools.parse_pool(manifest),
         kind=manifest.kind,
+        api_version=manifest.version,
         name=manifest.name,
         version=pool_version(manifest),
         skipped_preflight_checks=parse_skipped_checks(manifest.plain_data),
