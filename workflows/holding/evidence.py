@@ -53,6 +53,7 @@ class GateGap:
     cause: str
     fix_message: str = ""  # empty if the pool is meant to go without permits
     upgrade_message: str = ""  # if the provider is too old: to which release to upgrade it, and how
+    is_about_release: bool = False  # no setting closes the gap, only another release
 
     @property
     def contradicts_config(self) -> bool:

@@ -27,7 +27,6 @@ from guards.kube.capi.control_planes.identity import UNCLEAR_PROVIDER_HINT, find
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.messages.cli_hints import INSTALL_HINT
-from guards.shared.releases import Component
 from workflows.holding.evidence import APPLY_HINT, UPGRADE_HINT, GatedPool, GateEvidence, GateGap
 
 
@@ -122,7 +121,7 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
         return GateGap(pool, doubt, UNCLEAR_PROVIDER_HINT)
     if isinstance(adapter.gate, DeleteGate):
         return _delete_gate_gap(pool, adapter.gate.hook, evidence)
-    return _annotation_gate_gap(pool, adapter.component, evidence)
+    return find_release_gap(pool, adapter, evidence)
 
 
 def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> GateGap | None:
@@ -145,14 +144,18 @@ def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> Gate
     return None
 
 
-def _annotation_gate_gap(pool: GatedPool, component: Component, evidence: GateEvidence) -> GateGap | None:
-    """Return the gap of an annotation gate. Only the known lines are sure to write `etcd-leaving` before they act."""
+def find_release_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> GateGap | None:
+    """Return the gap of a provider that is too old, or too new for an annotation gate.
+
+    Only the known lines are sure to write `etcd-leaving` before they act.
+    """
+    component = adapter.component
     for version in filter(None, (controller.version for controller in evidence.controllers)):
         if required := component.required_upgrade(version):
             return _outdated_provider_gap(pool, installed=str(version), required=str(required))
-        if component.is_newer(version.minor):
+        if component.is_newer(version.minor) and not isinstance(adapter.gate, DeleteGate):
             fix = "upgrade capi-rollout, or run a known release (docs/compatibility.md#known-releases)"
-            return GateGap(pool, component.describe_unknown(version), fix)
+            return GateGap(pool, component.describe_unknown(version), fix, is_about_release=True)
     return None
 
 
@@ -163,4 +166,5 @@ def _outdated_provider_gap(pool: GatedPool, *, installed: str, required: str) ->
         cause=f"provider {installed} removes the etcd member before any API write and cannot be gated; {required} can",
         fix_message=UPGRADE_HINT,
         upgrade_message=f"Upgrade the Talos control-plane provider from {installed} to {required}: {command}",
+        is_about_release=True,
     )

@@ -5,6 +5,7 @@ roll out. `applier` is that of the pool, and so identifies its management cluste
 """
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from guards.judge.kubeadm import release_from_images
 from guards.judge.successor import ConfigObject
@@ -13,12 +14,22 @@ from guards.kube.access import SIDERO_GROUP, TALOS_CONFIG_TEMPLATE, TALOS_CONTRO
 from guards.kube.capi.control_planes.kubeadm import KUBEADM
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.shared.located import YamlNode
+from guards.shared.versions import Version
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import Tree
+from workflows.holding.deployments import parse_image_version
 
 _OPERATOR_GROUP = "operator.cluster.x-k8s.io"
+
+
+class Installation(NamedTuple):
+    """A Deployment, or an object of the Cluster API Operator, that installs a provider."""
+
+    manifest: Object
+    source: str  # the image or URL
+    version: Version | None
 
 
 def find_talos_configs(item: Object) -> list[YamlNode]:
@@ -97,12 +108,16 @@ def find_provider_release(tree: Tree, applier: Applier) -> str:
     return release_from_images(_deployed_images(tree, applier), pinned)
 
 
-def list_provider_sources(tree: Tree, applier: Applier, kind: str, name: str, image: str) -> Iterator[str]:
-    """Yield the images and URLs from which the repository installs a provider. `kind` is that of the operator."""
-    yield from (reference for reference in _deployed_images(tree, applier) if f"/{image}" in reference)
+def list_installations(tree: Tree, applier: Applier, kind: str, name: str, image: str) -> Iterator[Installation]:
+    """Yield the objects with which the repository installs a provider. `kind` is that of the operator."""
+    for deployment in find_objects_of_kind(tree, applier, "apps", "Deployment"):
+        for reference in _images_of(deployment):
+            if f"/{image}" in reference:
+                yield Installation(deployment, reference, parse_image_version(reference))
     for provider in find_objects_of_kind(tree, applier, _OPERATOR_GROUP, kind):
         if name in provider.name:
-            yield _fetch_source(provider)
+            version = parse_image_version(f":{provider.root.text('spec', 'version')}")
+            yield Installation(provider, _fetch_source(provider), version)
 
 
 def _fetch_source(provider: Object) -> str:
@@ -118,8 +133,11 @@ def _pinned_providers(tree: Tree, applier: Applier, kind: str, name: str) -> Ite
 
 def _deployed_images(tree: Tree, applier: Applier) -> Iterator[str]:
     for deployment in find_objects_of_kind(tree, applier, "apps", "Deployment"):
-        for container in deployment.root.items("spec", "template", "spec", "containers"):
-            yield container.text("image")
+        yield from _images_of(deployment)
+
+
+def _images_of(deployment: Object) -> list[str]:
+    return [container.text("image") for container in deployment.root.items("spec", "template", "spec", "containers")]
 
 
 def find_objects_of_kind(tree: Tree, applier: Applier, group: str, kind: str) -> list[Object]:

@@ -14,18 +14,21 @@ from collections.abc import Iterable, Iterator
 
 from guards.judge.talos.releases import COMMUNITY_OWNER, PROVIDER_IMAGE
 from guards.kube.access import BOOTSTRAP_GROUP
+from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.capi.control_planes.talos_community import TALOS_COMMUNITY
+from guards.shared.releases import COMMUNITY_BOOTSTRAP, TALOS_BOOTSTRAP, Component
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.exempt import find_run_parameters
 from workflows.gitops.clusters.pairs import find_cluster_name
-from workflows.gitops.clusters.provider_inputs import list_provider_sources
+from workflows.gitops.clusters.provider_inputs import Installation, list_installations
 from workflows.gitops.edits.schema import find_fitting_providers
 from workflows.gitops.edits.values import value_at
 from workflows.gitops.objects import Object, adapters_of, may_be_same_namespace
 from workflows.gitops.tree import Tree
 
 _PROVIDER_BY_OWNER = {"siderolabs/": TALOS.provider, COMMUNITY_OWNER: TALOS_COMMUNITY.provider}
+_BOOTSTRAP_COMPONENTS = {TALOS.provider: TALOS_BOOTSTRAP, TALOS_COMMUNITY.provider: COMMUNITY_BOOTSTRAP}
 
 
 def find_providers(tree: Tree, applier: Applier, manifest: Object) -> tuple[str, ...]:
@@ -48,13 +51,34 @@ def list_providers(kind: str) -> tuple[str, ...]:
 
 def find_installed_provider(tree: Tree, applier: Applier, *, is_bootstrap: bool = False) -> tuple[str, ...]:
     """Return the Talos provider that the tree installs. Empty if it has none or both, or takes it from a mirror."""
-    kind, image = ("BootstrapProvider", PROVIDER_IMAGE) if is_bootstrap else ("ControlPlaneProvider", TALOS.image)
     return _sole(
         provider
-        for source in list_provider_sources(tree, applier, kind, TALOS.provider, image)
+        for installation in list_talos_installations(tree, applier, is_bootstrap=is_bootstrap)
         for owner, provider in _PROVIDER_BY_OWNER.items()
-        if owner in source
+        if owner in installation.source
     )
+
+
+def list_talos_installations(tree: Tree, applier: Applier, *, is_bootstrap: bool = False) -> list[Installation]:
+    """Return the objects that install a Talos provider. The forks keep the names of the original."""
+    kind, image = ("BootstrapProvider", PROVIDER_IMAGE) if is_bootstrap else ("ControlPlaneProvider", TALOS.image)
+    return list(list_installations(tree, applier, kind, TALOS.provider, image))
+
+
+def find_unknown_releases(tree: Tree, applier: Applier, manifest: Object) -> Iterator[tuple[Object, str]]:
+    """Yield each object that installs a too new release of a Talos object's provider, with the answer for it."""
+    if TALOS.provider not in list_providers(manifest.kind):
+        return
+    is_bootstrap = manifest.group == BOOTSTRAP_GROUP
+    for installer, _, version in list_talos_installations(tree, applier, is_bootstrap=is_bootstrap):
+        providers = find_providers(tree, applier, manifest)
+        components = [component_of(provider, is_bootstrap=is_bootstrap) for provider in providers]
+        if version and all(component.is_newer(version) for component in components):
+            yield installer, "; ".join(component.describe_unknown(version) for component in components)
+
+
+def component_of(provider: str, *, is_bootstrap: bool = False) -> Component:
+    return _BOOTSTRAP_COMPONENTS[provider] if is_bootstrap else registry.covered_adapters(provider)[0].component
 
 
 def _configured_providers(tree: Tree, applier: Applier, manifest: Object) -> Iterator[str]:

@@ -25,7 +25,12 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.exempt import find_run_parameters
 from workflows.gitops.clusters.pairs import find_cluster_name
-from workflows.gitops.clusters.providers import find_installed_provider, find_providers, list_providers
+from workflows.gitops.clusters.providers import (
+    find_installed_provider,
+    find_providers,
+    list_providers,
+    list_talos_installations,
+)
 from workflows.gitops.clusters.references import NO_WORKER_CLASS, class_template_refs, resolve_references
 from workflows.gitops.edits.schema import find_fitting_providers
 from workflows.gitops.findings import VerifyFinding, edit_command, make_error
@@ -39,7 +44,7 @@ from workflows.holding.deployments import (
     read_controller,
 )
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap
-from workflows.holding.gaps import find_gap
+from workflows.holding.gaps import find_gap, find_release_gap
 from workflows.holding.policy import POLICY, GatePolicy, read_policy
 
 _POLICY_NAME_PREFIX = policy_name(namespace="")
@@ -59,7 +64,9 @@ def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
         for gap in find_gate_coverage_gaps(tree, applier, manifest):
             if gap.contradicts_config:
                 command = ""
-                if entry := _find_config_entry(tree, applier, manifest):
+                if gap.is_about_release and (installations := list_talos_installations(tree, applier)):
+                    command = edit_command(installations[0].manifest.place("spec"))
+                elif entry := _find_config_entry(tree, applier, manifest):
                     command = f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}"
                 subject = gap.pool if manifest.is_kind(CLUSTER) else "it"
                 text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix_message}"
@@ -110,10 +117,10 @@ def _find_control_plane_gap(
     named = installed or tuple(name for name in evidence.configured_providers[:1] if name in candidates)
     serving = find_fitting_providers(pool.kind, definition.version, spec=None)
     if named and serving and named[0] not in serving:
-        doubt = (
-            f"its provider is unclear: the repository names {named[0]}, but no known release of that serves "
-            f"{definition.version}, which {serving[0]} does"
-        )
+        unserved = f"{named[0]}, but no known release of that serves {definition.version}"
+        doubt = f"its provider is unclear: controlPlaneProvider is {unserved}, which {serving[0]} does"
+        if installed:
+            doubt = f"{list_talos_installations(tree, applier)[0].manifest} installs {unserved}"
         evidence = replace(evidence, provider_doubt=doubt)
 
     providers = installed or candidates
@@ -122,7 +129,11 @@ def _find_control_plane_gap(
         providers = find_providers(tree, applier, manifest) if manifest else _in_order(candidates, serving)
     if not named and len(providers) > 1 and any(map(_may_be_community_release, controllers)):
         providers = providers[::-1]  # a gate that covers both is judged for the first
-    return find_gap(replace(pool, providers=providers), evidence)
+    pool = replace(pool, providers=providers)
+    gap = find_gap(pool, evidence)
+    if installed and (gap is None or gap.contradicts_config):  # no setting helps while the release is at fault
+        return find_release_gap(pool, registry.covered_adapters(installed[0])[0], evidence) or gap
+    return gap
 
 
 def _in_order(candidates: tuple[str, ...], serving: tuple[str, ...]) -> tuple[str, ...]:
