@@ -43,6 +43,14 @@ def _order_of(api_version: str) -> tuple[int, str, int]:
     return int(match[1]), match[2] or "stable", int(match[3] or 0)  # the stages are in alphabetical order
 
 
+class ApiChange(NamedTuple):
+    """The API versions that a release began and ceased to serve."""
+
+    release: Version
+    added: str = ""
+    removed: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Component:
     """A program with which this one works."""
@@ -56,6 +64,7 @@ class Component:
     """The newest known release of each earlier line that may still get patches."""
     api: Api | None = None
     """None for a provider of Cluster API, whose kinds are in `_COMPONENTS_BY_API`."""
+    api_changes: tuple[ApiChange, ...] = ()
 
     @property
     def lines(self) -> tuple[Version, ...]:
@@ -66,6 +75,15 @@ class Component:
         """Return whether the version is newer than every known release, or than those of its line."""
         is_later_patch = any(last.minor == version.minor and version > last for last in self.last_patches)
         return is_later_patch or version[: len(self.newest)] > self.newest
+
+    def explain_unserved(self, version: Version, api_version: str) -> str:
+        """Return why a known release does not serve an API version that others do, and otherwise ""."""
+        for change in () if self.is_newer(version) else self.api_changes:
+            if api_version == change.added and version < change.release:
+                return f"{self.name} serves {api_version} only from {change.release} on"
+            if api_version == change.removed and version >= change.release:
+                return f"{self.name} serves {api_version} only before {change.release}"
+        return ""
 
     def required_upgrade(self, version: Version) -> Version | None:
         """Return the nearest supported release if the version is too old, and otherwise None."""
@@ -134,9 +152,13 @@ TALOS_CONTROL_PLANE = Component(
     oldest=(Version(0, 5, 13), Version(0, 6, 0)),
     newest=Version(0, 6, 0),
     last_patches=(Version(0, 5, 14),),
+    api_changes=(ApiChange(Version(0, 6, 0), added="v1beta1"),),
 )
 COMMUNITY_CONTROL_PLANE = Component(
-    "the community's Talos control-plane provider", oldest=(Version(0, 8, 0),), newest=Version(0, 13, 0)
+    "the community's Talos control-plane provider",
+    oldest=(Version(0, 8, 0),),
+    newest=Version(0, 13, 0),
+    api_changes=(ApiChange(Version(0, 13, 0), added="v1beta2", removed="v1alpha3"),),
 )
 
 

@@ -87,7 +87,7 @@ RULES = {
     "talos-version": "the Kubernetes version, the installer and talosVersion fit Talos' support matrix",
     "version-skew": "a version is vX.Y.Z, and fits the control plane, the name of the OS image and kubeadm's commands",
     "removed-flag": "no Kubernetes component gets a removed flag or feature gate, or a locked gate's other value",
-    "provider-version": "the kubeadm provider can roll out the new Kubernetes version (compared with git; a warning)",
+    "provider-version": "the provider serves the API version, and kubeadm's can roll out a new Kubernetes (a warning)",
     "minor-skip": "a control plane goes up by one minor version at most (compared with git)",
     "downgrade": "a control plane does not go down (compared with git; a warning for one minor version, and for etcd)",
     "missing-image": "every image reference is valid",

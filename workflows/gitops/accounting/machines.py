@@ -32,16 +32,19 @@ from workflows.gitops.accounting.model import Doubt, ObjectDiff, doubt_from_diff
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters.comparison import pair_with_base_objects
-from workflows.gitops.clusters.providers import find_providers
 from workflows.gitops.clusters.references import declared_cluster_name, resolve_references
 from workflows.gitops.edits.effect import Effect, find_resume_effects
 from workflows.gitops.edits.schema import get_spec_schema, has_field
 from workflows.gitops.edits.values import FieldPath, format_field_path, has_placeholder
-from workflows.gitops.edits.webhooks import find_admission_violations
 from workflows.gitops.objects import CLUSTER_CLASS, Object, may_be_same_namespace
 from workflows.gitops.rules.hosts import HostLoss
 from workflows.gitops.rules.pruned import has_machines, is_same_cluster
-from workflows.gitops.rules.rejected import find_forbidden_edits, find_template_edits, report_admission_violation
+from workflows.gitops.rules.rejected import (
+    find_forbidden_edits,
+    find_template_edits,
+    find_violations,
+    report_admission_violation,
+)
 from workflows.gitops.rules.spelling import check_moved_fields
 from workflows.gitops.tree import AppliedObject, ObjectChange, Tree, name_of
 
@@ -347,12 +350,9 @@ def _is_metadata_understood(resource: Object, path: FieldPath) -> bool:
 def find_controller_doubts(after: Tree, before: Tree) -> Iterator[tuple[Doubt, list[Object]]]:
     """Yield each doubt with the objects that it concerns. The caller adds the changed files of those objects."""
     for pair in pair_with_base_objects(after, before):
-        (applier, new), (_, old) = pair
+        (_, new), (_, old) = pair
         if (old.is_pool or old.is_kind(CLUSTER)) and new.plain_data != old.plain_data:
-            for doubt in (
-                *_possible_rollouts(pair),
-                *_possible_rejections(new, old, find_providers(after, applier, new)),
-            ):
+            for doubt in (*_possible_rollouts(pair), *_possible_rejections(after, pair)):
                 yield replace(doubt, cluster_key=cluster_key_of(after, pair.after), is_always_reported=True), [new]
 
 
@@ -370,11 +370,12 @@ def _possible_rollouts(pair: ObjectChange) -> Iterator[Doubt]:
             )
 
 
-def _possible_rejections(new: Object, old: Object, providers: tuple[str, ...]) -> Iterator[Doubt]:
+def _possible_rejections(after: Tree, pair: ObjectChange) -> Iterator[Doubt]:
     """Yield a doubt for each edit that a webhook may reject."""
+    (applier, new), (_, old) = pair
     if any(check_moved_fields(new)):  # a rule reports the fields of another API version
         return
-    for violation in find_admission_violations(new, old, providers):
+    for violation in find_violations(after, applier, new, old):
         if not violation.is_certain:
             finding = report_admission_violation(new, violation)
             yield Doubt(

@@ -20,4 +20,4 @@ class AdmissionViolation:
 
 def feature_gate_violation(path: FieldPath, gate: str) -> AdmissionViolation:
     """Return the violation to a field that is rejected unless a feature gate is on, which git does not show."""
-    return AdmissionViolation(path, f"needs Cluster API's feature gate {gate}", is_certain=False)
+    return AdmissionViolation(path, f"needs Cluster API's feature gate {gate}", is_certain=False, rule="unread")

@@ -26,7 +26,7 @@ from workflows.gitops.notices.missing_templates import MissingTemplate
 from workflows.gitops.notices.no_effect import find_ineffective_edits
 from workflows.gitops.notices.relevance import classify_build_problems
 from workflows.gitops.notices.rolling import CandidateFinding, verify_rollouts
-from workflows.gitops.rules import appliers, config_file, gate, pruned, spelling, synced_gate
+from workflows.gitops.rules import appliers, config_file, gate, provider_releases, pruned, spelling, synced_gate
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, check_build_errors
 from workflows.gitops.tree import Tree
 
@@ -88,7 +88,8 @@ def _tree_candidates(tracer: ChangeTracer, rollouts: ChangesByCluster) -> Iterat
         yield CandidateFinding(finding, is_relevant=finding.subject in changed_objects)
 
     # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one affected.
-    for finding in config_file.check_cluster_names(after):
+    # So may any rollout be affected by a release of its provider that is not known.
+    for finding in (*config_file.check_cluster_names(after), *provider_releases.check_known_releases(after)):
         yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 
     # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.

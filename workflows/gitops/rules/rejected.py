@@ -7,7 +7,7 @@ machines, and a spec that its controller can never satisfy.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, TALOS_CONFIG_TEMPLATE, Kind
 from guards.kube.capi.control_planes.registry import ADAPTERS, adapters_for_version
@@ -15,7 +15,7 @@ from guards.shared.located import SourceLocation
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
-from workflows.gitops.clusters.providers import find_providers
+from workflows.gitops.clusters.providers import find_providers, find_unknown_releases
 from workflows.gitops.clusters.references import class_template_refs
 from workflows.gitops.edits.kubeadm import describe_reordering, find_changed_arguments
 from workflows.gitops.edits.stored import KUBEADM_CONFIG_PATHS, comparable_spec
@@ -280,8 +280,18 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
         old = earlier.get((id(applier), id(item)))
         if old and old.plain_data == item.plain_data:
             continue
-        for violation in find_admission_violations(item, old, find_providers(tree, applier, item)):
+        for violation in find_violations(tree, applier, item, old):
             yield report_admission_violation(item, violation)
+
+
+def find_violations(tree: Tree, applier: Applier, item: Object, old: Object | None) -> Iterator[AdmissionViolation]:
+    """Yield why the API server rejects the object. For a too new release of its provider, that is not known."""
+    for violation in find_admission_violations(item, old, find_providers(tree, applier, item)):
+        unknown = next((answer for _, answer in find_unknown_releases(tree, applier, item)), "")
+        if unknown and violation.rule == "malformed":
+            yield replace(violation, message=f"{violation.message} ({unknown})", is_certain=False, rule="unread")
+        else:
+            yield violation
 
 
 def check_endless_rollout(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:

@@ -16,6 +16,7 @@ from workflows.gitops.rules import (
     parallel,
     plaintext,
     pools,
+    provider_releases,
     pruned,
     rejected,
     spelling,
@@ -56,6 +57,8 @@ def _is_last_pass(tree: Tree) -> bool:
 OBJECT_RULES: tuple[Rule, ...] = (
     pools.check_pools,
     gate.check_gate_coverage,
+    provider_releases.check_known_releases,
+    provider_releases.check_served_versions,
     sync_order.check_apply_order,
     sync_order.check_sync_deadlock,
     health_checks.check_startup_timeouts,

@@ -96,8 +96,8 @@ def test_edit_replaces_the_control_plane(provider: str, version: str, edit: tupl
 @pytest.mark.parametrize(("provider", "version"), SERVED)
 def test_taints_replace_nothing_but_need_a_feature_gate(provider: str, version: str, tmp_path: Path) -> None:
     tainted = edited(pools(version), *in_machine("taints: [{key: a, effect: NoSchedule, propagation: Always}]"))
-    ((_, severity, text),) = verified(tmp_path / "verify", {}, site(tainted, provider))
-    assert (severity, "MachineTaintPropagation" in text) == (WARNING, True)
+    ((rule, severity, text),) = verified(tmp_path / "verify", {}, site(tainted, provider))
+    assert (rule, severity, "MachineTaintPropagation" in text) == ("unread", WARNING, True)
     assert planned(tmp_path / "plan", pools(version), tainted, provider) == ([], ("TalosControlPlane default/cp",))
 
 
@@ -219,7 +219,12 @@ def operator(owner: str, release: str) -> str:
         (COMMUNITY, "v1beta1", "siderolabs", "v0.6.0", "set controlPlaneProvider: talos "),
         ("any", "v1beta1", "siderolabs", "v0.9.0", "0.9.0 is not known"),
         ("any", "v1alpha3", "mirror", "v0.5.12", "cannot be gated"),
-        (SIDERO, "v1beta2", "mirror", "latest", "its provider is unclear"),
+        (SIDERO, "v1beta2", "mirror", "latest", "its provider is unclear: controlPlaneProvider is talos"),
+        (SIDERO, "v1beta2", "siderolabs", "v0.6.0", " installs talos, but no known release of that serves v1beta2; "),
+        (SIDERO, "v1beta2", "siderolabs", "v0.7.0", "0.7.0 is not known: the newest known release is 0.6.0"),
+        (COMMUNITY, "v1beta2", "siderolabs", "v0.7.0", "0.7.0 is not known: the newest known release is 0.6.0"),
+        (COMMUNITY, "v1beta1", "siderolabs", "v0.7.0", "0.7.0 is not known: the newest known release is 0.6.0"),
+        (COMMUNITY, "v1beta1", "sidero-community", "v0.7.0", "cannot be gated; 0.8.0 can"),
     ],
 )
 def test_gate_is_judged_for_the_provider_that_the_repository_shows(
@@ -235,3 +240,58 @@ def test_gate_is_judged_for_the_provider_that_the_repository_shows(
     files["rollout.yaml"] = files["rollout.yaml"].replace("controlPlaneProvider: any\n", "")
     gaps = [text for rule, _, text in verified(tmp_path, {}, files) if rule == "gate"]
     assert [expected in text for text in gaps] == ([True] if expected else []), gaps
+
+
+@pytest.mark.parametrize("installed_by", [deployment, operator])
+@pytest.mark.parametrize("text", [pools, topology])
+@pytest.mark.parametrize(
+    ("provider", "owner", "release", "newest"),
+    [
+        (SIDERO, "siderolabs", "0.6.1", "0.6.0"),
+        (COMMUNITY, "sidero-community", "0.14.0", "0.13.0"),
+        (COMMUNITY, "mirror", "0.14.0", "0.13.0"),
+        (COMMUNITY, "mirror", "0.13.0", ""),
+        ("", "mirror", "0.13.0", ""),
+    ],
+)
+def test_newer_release_and_its_fields_are_not_known(
+    installed_by: Callable[[str, str], str],
+    text: Callable[[str], str],
+    provider: str,
+    owner: str,
+    release: str,
+    newest: str,
+    tmp_path: Path,
+) -> None:
+    manifests = edited(text("v1beta1"), *in_spec("rolloutBefore: {days: 1}")) + installed_by(owner, f"v{release}")
+    found = verified(tmp_path, {}, site(manifests, provider))
+    answer = f"{release} is not known: the newest known release is {newest}"
+    expected = [("unread", WARNING, True)] * 2 if newest else [("malformed", WARNING, False)]
+    assert [(rule, severity, answer in message) for rule, severity, message in found] == expected
+
+
+def test_plan_cannot_tell_what_a_field_of_a_newer_release_does(tmp_path: Path) -> None:
+    before = pools("v1beta2") + deployment("sidero-community", "v0.14.0")
+    after = edited(before, *in_spec("rolloutBefore: {days: 1}"))
+    found = compare(tmp_path, site(before, COMMUNITY), site(after, COMMUNITY))
+    assert of_files(found).unread == ("TalosControlPlane default/cp",)
+    assert {notice.rule for notice in found.notices} == {"unread"}
+
+
+@pytest.mark.parametrize(
+    ("provider", "owner", "release", "version", "is_served"),
+    [
+        (SIDERO, "siderolabs", "v0.5.13", "v1beta1", False),
+        (SIDERO, "siderolabs", "v0.6.0", "v1alpha3", True),
+        (SIDERO, "siderolabs", "latest", "v1beta1", True),
+        (COMMUNITY, "sidero-community", "v0.13.0", "v1alpha3", False),
+        (COMMUNITY, "sidero-community", "v0.13.0", "v1beta2", True),
+        (COMMUNITY, "sidero-community", "v0.12.0", "v1alpha3", True),
+        (COMMUNITY, "sidero-community", "v0.12.0", "v1beta2", False),
+    ],
+)
+def test_installed_release_must_serve_the_api_version(
+    provider: str, owner: str, release: str, version: str, is_served: bool, tmp_path: Path
+) -> None:
+    found = verified(tmp_path, {}, site(pools(version) + deployment(owner, release), provider))
+    assert [each[:2] for each in found] == ([] if is_served else [("provider-version", ERROR)])
