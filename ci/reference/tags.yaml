@@ -578,7 +578,8 @@ protect:
     that allows a rejected change lets all those machines go at once, which can lose data.**
 provider-version:
   means: The kubeadm provider is too old for the new Kubernetes version. It omits a ClusterRoleBinding, and the rollout gets stuck.
-  do: First upgrade the provider to at least 1.11.11, 1.12.8 or 1.13.2.
+    The tag also marks a Talos control plane at an API version that the provider's release in git does not serve.
+  do: First upgrade the kubeadm provider to at least 1.11.11, 1.12.8 or 1.13.2. For Talos, follow the message.
 reference:
   means: An object refers to another that the repository does not contain or does not apply. The tag also warns of a Sidero template with
     `serverRef`, and of a Metal3 template with `nodeReuse` that is removed too early.
@@ -617,7 +618,8 @@ unlisted:
 unread:
   means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin, a remote chart or an unsupported
     control plane. `plan` also uses this tag if `rollout.yaml` has changed, but the exported manifests have not.
-    Both use it for expressions that they [cannot check without CEL](compatibility.md#without-cel).
+    Both use it for expressions that they [cannot check without CEL](compatibility.md#without-cel), for a field that needs a feature gate, and for
+    what is [not known](compatibility.md#known-releases).
   do: Follow the message, or review that source yourself. **A change there may replace machines that the output does not list.**
 waves:
   means: The objects could be applied in the wrong order, or a sync wave is not a whole number.
