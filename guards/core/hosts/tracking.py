@@ -28,7 +28,7 @@ from guards.core.gate.machines.accounting import (
 )
 from guards.core.gate.machines.attribution import has_permit
 from guards.core.gate.machines.order import exclude_deleting
-from guards.core.gate.machines.roster import find_record_pool, is_departing
+from guards.core.gate.machines.roster import find_record_pool, is_departing, may_be_withdrawn
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine
@@ -107,8 +107,8 @@ def with_departures(poll: Poll) -> Poll:
     """Return the poll with the host of each departing Machine recorded, and those of vanished Machines as LEFT.
 
     A run may later reboot a freed host, so that Sidero wipes its disks. It does so only if it had permitted the
-    Machine's removal. That is decided once, at the first poll that sees the Machine leave. Until then, the
-    `left_with_permit` of its `FreedHost` is None.
+    Machine's removal. That is decided once, at the first poll that sees the Machine leave for good. Until then,
+    the `left_with_permit` of its `FreedHost` is None.
     """
     if not poll.parameters.enforce:
         return poll
@@ -146,7 +146,7 @@ def _is_worth_tracking(poll: Poll, host: FreedHost) -> bool:
 
 
 def _update_occupied_host(poll: Poll, host: FreedHost, machine: Machine) -> FreedHost:
-    if host.left_with_permit is None and is_departing(machine):
+    if host.left_with_permit is None and is_departing(machine) and not may_be_withdrawn(poll, machine):
         host = replace(host, left_with_permit=_is_leaving_with_permit(poll, host, machine))
     # A maintenance annotation cannot stop a deletion, but still prevents the reboot.
     return replace(host, is_under_maintenance=bool(machine.maintenance_annotations))

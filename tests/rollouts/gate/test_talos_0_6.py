@@ -4,6 +4,7 @@ import pytest
 
 from guards.shared.naming import DELETE_MACHINE, ETCD_LEAVING
 from guards.simulator import faults
+from tests.rollouts.hosts.scenes import Scene
 from tests.support.hooks.argo import AFTER, BEFORE, Hooked
 from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.rollouts.lab import PATIENT, SOAKING
@@ -191,3 +192,37 @@ def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that
     cluster.run(**TALOS, **PATIENT, **SOAKING).succeeded()
     assert cluster.converged
     assert [call.machine for call in cluster.called(AFTER)] == ["cp-1", "cp-4", "cp-2", "cp-3"]
+
+
+def test_a_freed_host_is_rebooted_after_a_removal_that_a_poll_has_seen_half_done():
+    cluster = Scene("cp-1", provider_line="0.6")
+    machine = cluster.machine("cp-1")
+    machine.delete_fails = True
+    cluster.on_removal("cp-1", cluster.after, 30, setattr, machine, "delete_fails", False)
+    cluster.run(**TALOS, **PATIENT).succeeded()
+    assert len(cluster.reboot_requests) == 1
+
+
+def test_a_withdrawn_removal_does_not_let_a_run_wipe_the_host_after_a_later_manual_delete():
+    cluster = Scene("cp-1", provider_line="0.6")
+    machine = cluster.machine("cp-1")
+    hang_leaving(cluster, "cp-1", 1500)
+    assert cluster.run(**TALOS).exit == 4
+    cluster.advance(3600)
+    cluster.etcd.leave(machine)
+    faults.delete(cluster, "cp-1")
+    run = cluster.run(900, **TALOS, **PATIENT, acknowledge="true")
+    assert not cluster.reboot_requests
+    assert "left without a permit" in run.log
+
+
+def test_an_override_under_which_the_member_has_left_is_not_called_unused():
+    cluster = Cluster(provider_line="0.6")
+    cluster.machine("cp-1").delete_fails = True
+    permit_edits.override(cluster, "Machine/cp-1", at=f"{cluster.now():%FT%TZ}")
+    cluster.commit("cp")
+    cluster.advance(30)
+    assert ETCD_LEAVING in cluster.machine("cp-1").annotations
+    run = cluster.run(**TALOS)
+    assert run.exit == 4
+    assert "unused permit" not in run.log

@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
+from guards.core.gate.machines.roster import may_be_withdrawn
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import plan, waits_of_removal
 from guards.core.gate.replacements.baselines import find_baseline
@@ -93,7 +94,10 @@ def _describe_hooks(round_: Round) -> str:
 
 def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
-    if _may_be_withdrawn(poll, machine_name):
+    machine = poll.snapshot.find_machine(machine_name)
+    if machine is None:
+        return True
+    if may_be_withdrawn(poll, machine):
         return False
 
     began_at = preparation.started_at.replace(microsecond=0)  # Kubernetes stores whole seconds
@@ -103,15 +107,7 @@ def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bo
             continue
         if record.removal_started_at and record.removal_started_at >= began_at:
             return True
-    return all(machine.name != machine_name for machine in poll.snapshot.machines)
-
-
-def _may_be_withdrawn(poll: Poll, machine_name: str) -> bool:
-    """Return whether the machine has only `etcd-leaving`, from a provider that may take that away again."""
-    machine = poll.snapshot.find_machine(machine_name)
-    if machine is None or machine.deleting_since or not machine.is_leaving_etcd:
-        return False
-    return any(pool.withdraws_removals for pool in poll.snapshot.pools)
+    return False
 
 
 def _update_hold(poll: Poll, machine_name: str, previous: Preparation) -> Preparation:

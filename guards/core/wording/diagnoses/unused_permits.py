@@ -103,8 +103,9 @@ def _permits_unused_for(poll: Poll, duration: timedelta) -> Iterator[_UnusedPerm
 def _find_unused_permits(poll: Poll) -> Iterator[_UnusedPermit]:
     """Yield the allowed removals that have not started. One without a timestamp counts from the start of the run."""
     run_age = poll.now - poll.run_state.started_at
+    leaving_names = {machine.name for machine in poll.snapshot.machines if machine.is_leaving_etcd}
     for permit in usable_permits(poll):
-        if permit.revoked_at is not None or permit.go_ahead_of:
+        if permit.revoked_at is not None or permit.go_ahead_of or permit.name in leaving_names:
             continue
         if pool := find_pool_able_to_use(permit, poll.snapshot):
             allowed_for = timestamp_age(permit.granted_at, poll) if permit.granted_at else run_age
