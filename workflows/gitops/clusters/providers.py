@@ -77,6 +77,18 @@ def find_unknown_releases(tree: Tree, applier: Applier, manifest: Object) -> Ite
             yield installer, "; ".join(component.describe_unknown(version) for component in components)
 
 
+def why_schema_is_unknown(tree: Tree, applier: Applier, manifest: Object) -> str:
+    """Return the answer for a too new release, unless a known release of some provider may read the object."""
+    is_bootstrap = manifest.group == BOOTSTRAP_GROUP
+    answer = next((answer for _, answer in find_unknown_releases(tree, applier, manifest)), "")
+    if not answer:
+        return ""
+    providers = find_installed_provider(tree, applier, is_bootstrap=is_bootstrap) or list_providers(manifest.kind)
+    components = [component_of(provider, is_bootstrap=is_bootstrap) for provider in providers]
+    versions = [version for _, _, version in list_talos_installations(tree, applier, is_bootstrap=is_bootstrap)]
+    return answer if all(version and each.is_newer(version) for version in versions for each in components) else ""
+
+
 def component_of(provider: str, *, is_bootstrap: bool = False) -> Component:
     return _BOOTSTRAP_COMPONENTS[provider] if is_bootstrap else registry.covered_adapters(provider)[0].component
 

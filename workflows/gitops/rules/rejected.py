@@ -15,7 +15,7 @@ from guards.shared.located import SourceLocation
 from guards.shared.naming import CLUSTER_LABEL
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
-from workflows.gitops.clusters.providers import find_providers, find_unknown_releases
+from workflows.gitops.clusters.providers import find_providers, why_schema_is_unknown
 from workflows.gitops.clusters.references import class_template_refs
 from workflows.gitops.edits.kubeadm import describe_reordering, find_changed_arguments
 from workflows.gitops.edits.stored import KUBEADM_CONFIG_PATHS, comparable_spec
@@ -287,7 +287,7 @@ def check_admission(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFind
 def find_violations(tree: Tree, applier: Applier, item: Object, old: Object | None) -> Iterator[AdmissionViolation]:
     """Yield why the API server rejects the object. For a too new release of its provider, that is not known."""
     for violation in find_admission_violations(item, old, find_providers(tree, applier, item)):
-        unknown = next((answer for _, answer in find_unknown_releases(tree, applier, item)), "")
+        unknown = why_schema_is_unknown(tree, applier, item)
         if unknown and violation.rule == "malformed":
             yield replace(violation, message=f"{violation.message} ({unknown})", is_certain=False, rule="unread")
         else:

@@ -270,6 +270,22 @@ def test_newer_release_and_its_fields_are_not_known(
     assert [(rule, severity, answer in message) for rule, severity, message in found] == expected
 
 
+@pytest.mark.parametrize(
+    "installed",
+    [
+        pytest.param([("siderolabs", "v0.6.0"), ("siderolabs", "v0.6.1")], id="a known release beside a newer one"),
+        pytest.param([("mirror", "v0.13.0")], id="a release that is known of the other provider"),
+    ],
+)
+def test_wrong_type_is_an_error_if_a_known_release_may_read_it(
+    installed: list[tuple[str, str]], tmp_path: Path
+) -> None:
+    controllers = [deployment(*each).replace("cacppt", f"cacppt-{index}") for index, each in enumerate(installed)]
+    manifests = edited(pools("v1beta1"), *in_spec("minReadySeconds: thirty")) + "".join(controllers)
+    found = verified(tmp_path, {}, site(manifests, SIDERO))
+    assert ("malformed", ERROR) in [(rule, severity) for rule, severity, _ in found]
+
+
 def test_plan_cannot_tell_what_a_field_of_a_newer_release_does(tmp_path: Path) -> None:
     before = pools("v1beta2") + deployment("sidero-community", "v0.14.0")
     after = edited(before, *in_spec("rolloutBefore: {days: 1}"))
