@@ -97,7 +97,7 @@ READERS: dict[str, tuple[Any, Any]] = {
     "Machine": (machine, lambda item, version: parse_machine(item, version, parse_required_conditions("Settled"))),
     "MachineDeployment": (deployment, parse_deployment),
     "MachineSet": (machine_set, parse_machine_set),
-    "TalosControlPlane": (control_plane, parse_control_plane),
+    "TalosControlPlane": (control_plane, lambda item, _version: parse_control_plane(item)),
 }
 
 
