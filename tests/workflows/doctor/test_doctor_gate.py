@@ -91,7 +91,7 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "has no version": ("gate-provider", provider("main"), 0),
     "no Deployment": ("gate-provider", lambda c: c.remove("Deployment", "cacppt"), 0),
     "controlPlaneProvider: other": ("gate-provider", unsupported, 3),
-    "etcd-leaving": ("gate-provider", community, 3),
+    "tcp-cleanup on homelab-cp-1": ("gate-provider", community, 3),
     "alice: repair": ("gate-overrides", lambda c: permit_edits.override(c.simulation, "Cluster/homelab"), 3),
     "update rolloutpermits/status": ("accounts", no_status_permission, 3),
     "could not be checked": ("self-managed", reply("/api/v1/nodes", status(403, "forbidden")), 0),

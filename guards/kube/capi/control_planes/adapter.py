@@ -135,6 +135,7 @@ class Adapter(ABC):
     """The base class of adapters, each of which reads one provider's control plane at one API version."""
 
     provider: str  # its `controlPlaneProvider` in rollout.yaml; several API versions may share one
+    exported: bool = True  # whether `export` uses this API version; true for one adapter of each provider
     component: Component  # its known releases
     finalizer: str = ""  # that the provider puts on a control plane; needed only if providers share the kind
     kind: Kind  # of the control plane, with exactly one API version

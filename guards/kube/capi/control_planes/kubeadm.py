@@ -132,6 +132,7 @@ KUBEADM = KubeadmAdapter(
 )
 KUBEADM_V1BETA1 = replace(
     KUBEADM,
+    exported=False,
     kind=replace(KUBEADM.kind, versions=("v1beta1",)),
     strategy_path=("spec", "rolloutStrategy"),
     infrastructure_path=("spec", "machineTemplate", "infrastructureRef"),

@@ -13,14 +13,14 @@ from guards.kube.errors import NotServed
 
 ADAPTERS: tuple[Adapter, ...] = (TALOS_COMMUNITY_V1BETA2, TALOS_COMMUNITY, TALOS_0_6, TALOS, KUBEADM, KUBEADM_V1BETA1)
 """All supported adapters, with each kind's newest API version first."""
-_EXPORTED_ADAPTERS = {adapter.provider: adapter for adapter in (TALOS, TALOS_COMMUNITY, KUBEADM)}
+_EXPORTED_ADAPTERS = {adapter.provider: adapter for adapter in ADAPTERS if adapter.exported}
 
 DEFAULT_PROVIDER = TALOS.provider
 """The provider whose manifests are generated and simulated if the config file names none."""
 OTHER_PROVIDER = "other"
 ANY_PROVIDER = "any"
 """The run parameter of a cluster whose config names no provider. Its Roles and its gate cover every supported one."""
-PROVIDERS = (*_EXPORTED_ADAPTERS, OTHER_PROVIDER)
+PROVIDERS = tuple(dict.fromkeys([DEFAULT_PROVIDER, *_EXPORTED_ADAPTERS, OTHER_PROVIDER]))
 """The allowed values of `controlPlaneProvider` in the config file.
 
 With `other`, the control-plane object is not read, and a run covers only the workers.

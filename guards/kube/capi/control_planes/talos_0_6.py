@@ -39,6 +39,7 @@ class Talos06Adapter(TalosAdapter):
 
 TALOS_0_6 = Talos06Adapter(
     provider=TALOS.provider,
+    exported=False,
     component=TALOS.component,
     finalizer=TALOS.finalizer,
     kind=at_version(TALOS.kind, "v1beta1"),

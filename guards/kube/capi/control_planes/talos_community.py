@@ -75,6 +75,7 @@ TALOS_COMMUNITY = TalosCommunityAdapter(
 )
 TALOS_COMMUNITY_V1BETA2 = replace(  # since v0.13, with the same spec
     TALOS_COMMUNITY,
+    exported=False,
     kind=at_version(TALOS.kind, "v1beta2"),
     bootstrap=at_version(TALOS.bootstrap, "v1beta2"),
     bootstrap_template=at_version(TALOS.bootstrap_template, "v1beta2"),

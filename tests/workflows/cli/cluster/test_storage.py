@@ -84,11 +84,11 @@ def test_plan_and_doctor_warn_of_in_place_updates_beside_storage(
     (container,) = installed.the("Deployment", "capi-")["spec"]["template"]["spec"]["containers"]
     container["args"] += [f"--feature-gates=RuntimeSDK=true,InPlaceUpdates={gate}"]
     insights = json.loads(run("plan", "-o", "json").stdout)["insights"]
-    assert [each["level"] for each in insights if "drains nothing" in each["impact"]] == ["warning"] * warns
-    assert ("drains nothing" in " ".join(run("doctor").stdout.split())) is warns
+    assert [each["level"] for each in insights if "does not drain" in each["impact"]] == ["warning"] * warns
+    assert ("does not drain" in " ".join(run("doctor").stdout.split())) is warns
 
 
 def test_plan_reports_feature_gates_that_it_may_not_read_as_unknown(run: Run, installed: Installation) -> None:
     installed.replies["/apis/apps/v1/deployments"] = status(403, "forbidden")
     insights = json.loads(run("plan", "-o", "json").stdout)["insights"]
-    assert [each["level"] for each in insights if "drains nothing" in each["impact"]] == ["info"]
+    assert [each["level"] for each in insights if "does not drain" in each["impact"]] == ["info"]
