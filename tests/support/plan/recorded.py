@@ -14,7 +14,7 @@ from workflows.live.insight import Level
 
 FOLDER = Path(__file__).parents[2] / "workflows" / "gitops" / "edits" / "recorded"
 FILES = sorted(str(each.relative_to(FOLDER)) for each in FOLDER.glob("*/*.jsonl"))
-REJECTIONS = ("malformed", "immutable")
+REJECTIONS = ("malformed", "immutable", "unread")  # the last is a warning that the API server may reject it
 
 
 @dataclass(frozen=True)
