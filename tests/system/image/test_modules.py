@@ -17,6 +17,8 @@ def test_libraries_are_those_of_the_lock_file() -> None:
 
 @pytest.mark.parametrize("library", step_image.MODULES_BY_DISTRIBUTION)
 def test_modules_of_each_library_are_those_that_it_installs(library: str) -> None:
+    if library == "cel-expr-python" and sys.version_info[:2] > step_image.PYTHON_VERSION:
+        pytest.skip("CEL has no wheel for this Python")
     code = (each.parts for each in files(library) or () if each.suffix in (".py", ".so", ".pyd"))
     names = (parts[:2] if parts[0] == "google" else parts[:1] for parts in code)
     installed = {".".join(part.partition(".")[0] for part in name) for name in names}
