@@ -143,7 +143,6 @@ class Successor:
     assumed_server: ConfigObject | None = None  # the Server that it gets; `on_each_server` tries each candidate
     environments: Mapping[str, ConfigObject] = field(default_factory=dict)  # those of Sidero, by name
     cluster_network: YamlNode | None = None  # the Cluster's `spec.clusterNetwork`
-    control_plane_provider: str = ""  # such as `talos-community`; empty if it is unknown
     talos_provider_releases: frozenset[str] = frozenset()  # of the bootstrap provider, such as `0.6.12`; normally one
     provider_talos_version: Version | None = None  # the Talos that the bootstrap provider is built on
     kubeadm_provider_version: str = ""  # of the control-plane provider, such as `v1.12.3`; empty if it is unknown

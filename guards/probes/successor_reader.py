@@ -28,7 +28,6 @@ from guards.kube.access import (
     Kind,
 )
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.provider import with_detected_provider
 from guards.kube.capi.templates import parse_machine_template
 from guards.kube.errors import Forbidden, NotFound, NotServed, Unauthenticated
 from guards.kube.fields import get_bool, get_dict, get_list, get_str, get_str_list, is_deleting
@@ -83,7 +82,6 @@ def read_successor(context: ProbeContext, pool: Pool, capabilities: Capabilities
         cluster_network=network,
         talos_provider_releases=provider_releases,
         provider_talos_version=find_provider_talos(provider_releases),
-        control_plane_provider=with_detected_provider(context.parameters, context.snapshot).control_plane_provider,
         kubeadm_provider_version=_read_kubeadm_provider(context, pool, bootstrap_kind, oldest_version),
         before_change=Successor(pool_config, is_control_plane, YamlNode(oldest_version, NO_LOCATION)),
         capabilities=capabilities,

@@ -66,7 +66,6 @@ def build_successor(
         bootstrap_kind=talos.bootstrap.name,
         bootstrap=ConfigObject(bootstrap_manifest["kind"], bootstrap_manifest["metadata"]["name"], bootstrap_spec),
         infrastructure_kind=cluster.infrastructure[0].templates,
-        control_plane_provider=talos.provider,
         capabilities=replace(capabilities, parse_documents=user_patches.parse_documents),
     )
     if is_control_plane or cluster.control_plane is None:

@@ -28,7 +28,6 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import provider_inputs, topology
 from workflows.gitops.clusters.pairs import find_cluster_name
 from workflows.gitops.clusters.provider_inputs import find_talos_configs
-from workflows.gitops.clusters.providers import find_providers
 from workflows.gitops.clusters.references import (
     NO_WORKER_CLASS,
     TEMPLATE_SPEC_PATH,
@@ -92,7 +91,6 @@ class SuccessorReader:
             yield successor
             return
 
-        providers = find_providers(self.tree, applier, pool)
         specs = find_talos_configs(pool) or [_node_at(pool, *adapter.config_path)]
         for spec in specs:
             config = self._make_part(pool, spec)
@@ -100,7 +98,6 @@ class SuccessorReader:
                 successor,
                 bootstrap=config,
                 bootstrap_kind=adapter.bootstrap.name,
-                control_plane_provider=providers[0] if len(providers) == 1 else "",
             )
 
     def unused_successors(self, manifest: Object) -> Iterator[Successor]:
