@@ -32,6 +32,13 @@ from workflows.site.model import as_site
 
 TRIGGER_NAME = "capi-rollout"
 
+_RETENTION = "maxAge: 15m\nduplicates: 5m\n"
+"""How long an exported EventBus keeps an event, which contains a whole control plane and any inline secret.
+
+The Sensor reads an event at once, unless it is down. If its Node fails, Kubernetes replaces it after about six minutes.
+NATS refuses a stream whose window for duplicates is longer than `maxAge`, so that is set too.
+"""
+
 # Depending on its provider, a control plane names its Cluster in a label (`Adapter.labelled`) or in an owner reference.
 # So the Lua function `cluster`, which says whether it belongs to a Cluster, has two versions.
 _LUA_HAS_CLUSTER_LABEL = f"""\
@@ -208,12 +215,16 @@ def event_bus(site: Site, jetstream: JetStream) -> Manifest:
     if jetstream.volume_size:
         volume = events.Persistence(volume_size=jetstream.volume_size)
     jetstream_class = events.RestrictedJetStream if jetstream.restricted else events.JetStream
+    # Argo Events asks for three copies of the stream, which a single server refuses.
+    stream_config = _RETENTION + ("replicas: 1\n" if jetstream.replicas == 1 else "")
     return events.EventBus(
         # The bus shares wave 0 with the Roles. In an earlier wave, a Degraded bus would fail the sync before the Roles
         # are applied, and `submit` would not work either.
         metadata=build_metadata(site.events.event_bus.name, site.trigger_namespace, annotations={SYNC_WAVE: "0"}),
         spec=events.EventBusSpec(
-            jetstream=jetstream_class(version=jetstream.version, replicas=jetstream.replicas, persistence=volume)
+            jetstream=jetstream_class(
+                version=jetstream.version, replicas=jetstream.replicas, stream_config=stream_config, persistence=volume
+            )
         ),
     ).to_manifest()
 

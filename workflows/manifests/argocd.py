@@ -1,13 +1,19 @@
 """Argo CD settings for the cluster overlays: Lua health checks as a patch of argocd-cm, and sync windows.
 
 Argo CD gives health checks only Lua's base and table libraries and a few os functions, but no string library.
+
+A check applies to every object of its kind in the Argo CD instance, and cannot pass one on to the built-in check. So
+each begins with a table of the listed clusters, and gives the pools of all others the status that Argo CD would.
 """
 
+import re
 from collections.abc import Iterable, Mapping
+from textwrap import indent
 
 from guards.kube.access import MACHINE_DEPLOYMENT, TALOS_CONTROL_PLANE, Kind
 from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import argo_cd_patch_command
+from guards.shared.naming import CLUSTER_LABEL
 from guards.shared.windows import DAYS, Window, parse_window
 from workflows.manifests.metadata import Manifest
 
@@ -105,8 +111,51 @@ It ignores status.observedGeneration, which lags behind while the gate holds a r
 
 DEFAULT_HEALTH_CHECKS = {MACHINE_DEPLOYMENT: MACHINE_DEPLOYMENT_HEALTH, TALOS_CONTROL_PLANE: TALOS_CONTROL_PLANE_HEALTH}
 
+FIND_CLUSTER = f"""\
+local cluster = obj.spec.clusterName or (obj.metadata.labels or {{}})["{CLUSTER_LABEL}"]
+for _, owner in ipairs(obj.metadata.ownerReferences or {{}}) do
+  if owner.kind == "Cluster" then
+    cluster = owner.name
+  end
+end
+"""
+"""Lua that sets `cluster` to the name of the checked pool's Cluster, or to nil."""
+CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
+"""The Lua expression for NAMESPACE/NAME of the cluster that the checked pool belongs to."""
 
-def health_patch(checks: Mapping[Kind, str] = DEFAULT_HEALTH_CHECKS) -> Manifest:
+_UNLISTED_MACHINE_DEPLOYMENT_HEALTH = """\
+if obj.spec.paused then
+  return {status = "Suspended", message = "paused"}
+end
+local phase = (obj.status or {}).phase or "no phase is reported yet"
+local by_phase = {Running = "Healthy", Failed = "Degraded"}
+return {status = by_phase[phase] or "Progressing", message = phase}
+"""
+"""The statuses of Argo CD's built-in check. `tests/system/gitops/test_health.py` compares the two."""
+_UNLISTED_CONTROL_PLANE_HEALTH = 'return {status = "Healthy", message = "not assessed"}\n'
+"""Only Healthy acts like the absence of a check. After a result without a status, a sync wave would never end."""
+
+_LISTED_TABLE = re.compile(r"^\s*local listed = \{(.*?)\}", re.DOTALL | re.MULTILINE)
+_LISTED_ROW = re.compile(r'^\s*\["([^"/]+)/([^"]+)"\] = true', re.MULTILINE)
+
+
+def return_if_unlisted(kind: Kind, clusters: Iterable[tuple[str, str]]) -> str:
+    """Return Lua that ends a check unless the pool is of one of these clusters, given by namespace and name.
+
+    It must follow `FIND_CLUSTER`.
+    """
+    rows = "".join(f'  ["{namespace}/{name}"] = true,\n' for namespace, name in clusters)
+    health = _UNLISTED_MACHINE_DEPLOYMENT_HEALTH if kind == MACHINE_DEPLOYMENT else _UNLISTED_CONTROL_PLANE_HEALTH
+    return f"local listed = {{\n{rows}}}\nif not listed[{CLUSTER_KEY}] then\n{indent(health, '  ')}end\n"
+
+
+def read_listed_clusters(script: str) -> set[tuple[str, str]] | None:
+    """Return the namespace and name of each cluster that an exported check lists, or None for any other script."""
+    table = _LISTED_TABLE.search(script)
+    return set(_LISTED_ROW.findall(table[1])) if table else None
+
+
+def health_patch(checks: Mapping[Kind, str]) -> Manifest:
     """Return a patch that adds the Lua health checks to Argo CD's `argocd-cm` ConfigMap.
 
     The patch sets no namespace, because it must match the ConfigMap in Argo CD's install.yaml, which has none.

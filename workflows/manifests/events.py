@@ -162,6 +162,8 @@ class Persistence(_Part):
 class JetStream(_Part):
     version: str
     replicas: int
+    stream_config: str
+    """YAML that Argo Events merges into its defaults. It applies only when the bus creates its stream."""
     persistence: Persistence | None = None
 
 

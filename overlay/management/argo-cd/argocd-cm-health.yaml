@@ -5,6 +5,23 @@ metadata:
   name: argocd-cm
 data:
   resource.customizations.health.cluster.x-k8s.io_MachineDeployment: |
+    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
+    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
+      if owner.kind == "Cluster" then
+        cluster = owner.name
+      end
+    end
+    local listed = {
+      ["default/homelab"] = true,
+    }
+    if not listed[(obj.metadata.namespace or "") .. "/" .. (cluster or "")] then
+      if obj.spec.paused then
+        return {status = "Suspended", message = "paused"}
+      end
+      local phase = (obj.status or {}).phase or "no phase is reported yet"
+      local by_phase = {Running = "Healthy", Failed = "Degraded"}
+      return {status = by_phase[phase] or "Progressing", message = phase}
+    end
     local hints = {
       ["default/homelab"] = "Each machine is held until a run permits its removal, control plane first; the run names the next one in RolloutPermit capi-rollout-homelab. If no run is active: capi-rollout submit --scope workers --cluster homelab --cluster-namespace default --namespace argo",
     }
@@ -25,12 +42,6 @@ data:
       return pools and (pools[name] or pools["*"] and not pools["!" .. name])
     end
     local result, status = check(), obj.status or {}
-    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
-    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
-      if owner.kind == "Cluster" then
-        cluster = owner.name
-      end
-    end
     local conditions = {}
     for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status
@@ -42,6 +53,18 @@ data:
     end
     return result
   resource.customizations.health.controlplane.cluster.x-k8s.io_TalosControlPlane: |
+    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
+    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
+      if owner.kind == "Cluster" then
+        cluster = owner.name
+      end
+    end
+    local listed = {
+      ["default/homelab"] = true,
+    }
+    if not listed[(obj.metadata.namespace or "") .. "/" .. (cluster or "")] then
+      return {status = "Healthy", message = "not assessed"}
+    end
     local hints = {
       ["default/homelab"] = "Each machine is held until a run permits its removal, control plane first; the run names the next one in RolloutPermit capi-rollout-homelab. If no run is active: capi-rollout submit --scope all --cluster homelab --cluster-namespace default --namespace argo",
     }
@@ -76,12 +99,6 @@ data:
       return health("Healthy", "by the provider's own account; capi-rollout-orchestrator looks at the machines")
     end
     local result, status = check(), obj.status or {}
-    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
-    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
-      if owner.kind == "Cluster" then
-        cluster = owner.name
-      end
-    end
     local conditions = {}
     for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status
@@ -93,6 +110,18 @@ data:
     end
     return result
   resource.customizations.health.controlplane.cluster.x-k8s.io_KubeadmControlPlane: |
+    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
+    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
+      if owner.kind == "Cluster" then
+        cluster = owner.name
+      end
+    end
+    local listed = {
+      ["default/homelab"] = true,
+    }
+    if not listed[(obj.metadata.namespace or "") .. "/" .. (cluster or "")] then
+      return {status = "Healthy", message = "not assessed"}
+    end
     local hints = {
       ["default/homelab"] = "Each machine is held until a run permits its removal, control plane first; the run names the next one in RolloutPermit capi-rollout-homelab. If no run is active: capi-rollout submit --scope all --cluster homelab --cluster-namespace default --namespace argo",
     }
@@ -127,12 +156,6 @@ data:
       return health("Healthy", "as reported by the provider; capi-rollout-orchestrator checks the machines")
     end
     local result, status = check(), obj.status or {}
-    local cluster = obj.spec.clusterName or (obj.metadata.labels or {})["cluster.x-k8s.io/cluster-name"]
-    for _, owner in ipairs(obj.metadata.ownerReferences or {}) do
-      if owner.kind == "Cluster" then
-        cluster = owner.name
-      end
-    end
     local conditions = {}
     for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {}).conditions or status.conditions or {}) do
       conditions[condition.type] = condition.status

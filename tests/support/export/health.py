@@ -10,10 +10,24 @@ DEPLOYMENTS = "cluster.x-k8s.io/v1beta2/machinedeployments"
 CONTROL_PLANES = "controlplane.cluster.x-k8s.io/v1alpha3/taloscontrolplanes"
 
 
-def at(moment: str, path: str) -> Object:
-    """Return a copy of the only object of a kind at one moment of the recorded rollout."""
+def at(moment: str, path: str, namespace: str = "default") -> Object:
+    """Return a copy of the only object of a kind at one moment of the recorded rollout. Its Cluster is `homelab`."""
     (key,) = RECORDED["moments"][moment]["seen"][path]
-    return json.loads(json.dumps(RECORDED["objects"][path][key]))
+    item: Object = json.loads(json.dumps(RECORDED["objects"][path][key]))
+    item["metadata"]["namespace"] = namespace
+    return item
+
+
+BUILT_IN: list[tuple[Object, str]] = [
+    ({"status": {}}, "Progressing"),
+    ({"status": {"phase": "ScalingUp"}}, "Progressing"),
+    ({"status": {"phase": "ScalingDown"}}, "Progressing"),
+    ({"status": {"phase": "Unknown"}}, "Progressing"),
+    ({"status": {"phase": "Running"}}, "Healthy"),
+    ({"status": {"phase": "Failed"}}, "Degraded"),
+    ({"status": {"phase": "Running"}, "spec": {"paused": True}}, "Suspended"),
+]
+"""Fields of a MachineDeployment, and the status that Argo CD's own check gives it."""
 
 
 CONTROL_PLANE = {

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from ci.cluster.settings import BIN
-from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
+from tests.support.export.health import BUILT_IN, CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object
 from tests.system.cluster.support.management import ROOT
 
@@ -35,7 +35,7 @@ def health(item: Object, overrides: dict[str, str], folder: Path) -> str | None:
     ("change", "default"),
     [
         pytest.param({}, "Progressing", id="new cluster"),
-        pytest.param(SKEWED, "Progressing", id="new minor version"),
+        pytest.param({"status": SKEWED["status"]}, "Progressing", id="new minor version"),
         pytest.param({"spec": {"paused": True}}, "Suspended", id="paused"),
         pytest.param({"status": {"phase": "Failed"}}, "Degraded", id="failed"),
         pytest.param(at("workers-gone", DEPLOYMENTS), "Healthy", id="mid-rollout, so the default is no gate either"),
@@ -46,6 +46,14 @@ def test_exported_argo_cd_check_reports_even_a_paused_or_failed_machine_deployme
 ) -> None:
     deployment = at("created", DEPLOYMENTS) | change
     assert (health(deployment, {}, tmp_path), health(deployment, OURS, tmp_path)) == (default, "Healthy")
+
+
+@pytest.mark.parametrize(("change", "status"), BUILT_IN)
+def test_unlisted_machine_deployment_has_the_same_status_with_and_without_the_patch(
+    change: Object, status: str, tmp_path: Path
+) -> None:
+    deployment = at("created", DEPLOYMENTS, "other") | change
+    assert (health(deployment, {}, tmp_path), health(deployment, OURS, tmp_path)) == (status, status)
 
 
 @pytest.mark.parametrize("moment", CONTROL_PLANE)

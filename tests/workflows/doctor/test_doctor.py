@@ -84,6 +84,11 @@ def argo_cds_own_check(cluster: Installation) -> None:
     data["resource.customizations.health.cluster.x-k8s.io_MachineDeployment"] = 'return {status = "Progressing"}'
 
 
+def patch_for_another_cluster(cluster: Installation) -> None:
+    data = cluster.the("ConfigMap", "argocd-cm")["data"]
+    data.update({key: lua.replace("default/homelab", "default/other") for key, lua in data.items()})
+
+
 def fewer_rights(cluster: Installation) -> None:
     cluster.the("Role", "capi-rollout-sensor")["rules"].clear()
 
@@ -187,6 +192,7 @@ BAD: dict[str, tuple[str, Change, str, str]] = {
     ),
     "old events": ("argo-events", image("controller", "x/argo-events:v1.9.5"), "1.9.5", "follow docs/migrating.md"),
     "own check": ("health-override", argo_cds_own_check, "Progressing", "kubectl -n argocd patch configmap"),
+    "unlisted": ("health-override", patch_for_another_cluster, "not list default/homelab", "kubectl -n argocd patch"),
     "no check": (
         "health-override",
         lambda cluster: cluster.the("ConfigMap", "argocd-cm")["data"].clear(),

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from lupa.lua51 import LuaError
 
-from tests.support.export.health import CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
+from tests.support.export.health import BUILT_IN, CONTROL_PLANE, CONTROL_PLANES, DEPLOYMENTS, at
 from tests.support.export.lua import Object, health
 from workflows.manifests.admission import health as health_hints
 from workflows.manifests.admission import health as hints
@@ -25,6 +25,33 @@ def ours(files: Any) -> dict[str, str]:
     """Return the exported Lua health check of each kind."""
     (patch,) = files["argo-cd/argocd-cm-health.yaml"]
     return {key.removeprefix(KEY).rsplit("_")[-1]: lua for key, lua in patch["data"].items()}
+
+
+@pytest.fixture(scope="session")
+def watching() -> dict[str, str]:
+    """Return the checks for the same cluster in watch mode."""
+    site = Site.model_validate(
+        {"image": {"name": "r/guards", "tag": "1"}, "enforce": False, "clusters": [{"name": "homelab"}]}
+    )
+    return {kind.name: lua for kind, lua in hints.build_health_checks(site).items()}
+
+
+@pytest.mark.parametrize(("change", "built_in"), BUILT_IN)
+@pytest.mark.parametrize(("namespace", "cluster"), [("other", "homelab"), ("default", "other")])
+def test_only_a_listed_clusters_machine_deployment_loses_the_status_of_argo_cds_own_check(
+    change: Object, built_in: str, namespace: str, cluster: str, ours: dict[str, str], watching: dict[str, str]
+) -> None:
+    unlisted = {"metadata": {"namespace": namespace}, "spec": {}} | change
+    unlisted["spec"] = unlisted["spec"] | {"clusterName": cluster}
+    for checks in (ours, watching):
+        assert health(checks["MachineDeployment"], unlisted)[0] == built_in
+        assert health(checks["MachineDeployment"], at("created", DEPLOYMENTS) | change)[0] == "Healthy"
+
+
+@pytest.mark.parametrize("kind", ["TalosControlPlane", "KubeadmControlPlane"])
+def test_an_unlisted_control_plane_holds_no_sync_wave_as_without_the_patch(kind: str, ours: dict[str, str]) -> None:
+    assert health(ours[kind], at("control-plane-deleting", CONTROL_PLANES))[0] == "Progressing"
+    assert health(ours[kind], at("control-plane-deleting", CONTROL_PLANES, "other")) == ("Healthy", "not assessed")
 
 
 def test_health_check_config_keys_contain_group_and_kind(files: Any) -> None:
@@ -87,6 +114,8 @@ def test_argo_cd_rates_a_machine_deployment_healthy_while_it_waits_for_a_control
     """
     recorded = json.loads(Path(__file__).parent.joinpath("recorded/minor-version.json").read_text())
     deployment = recorded["machineDeployment"]
+    deployment["metadata"]["namespace"], deployment["spec"]["clusterName"] = "default", "homelab"
+    deployment["metadata"].pop("ownerReferences", None)
     assert deployment["status"]["phase"] == "ScalingUp"
     assert "KubernetesVersionSkew" in json.dumps(recorded["machineSet"]), "a new Machine waits for the control plane"
     assert health(ours["MachineDeployment"], deployment)[0] == "Healthy"
@@ -136,14 +165,12 @@ def test_argo_cd_does_not_show_a_control_plane_as_healthy_if_it_is_stale_unknown
     ],
 )
 def test_health_message_mentions_the_gate_only_if_an_enforced_pool_has_a_pending_rollout(
-    kind: str, moment: str, path: str, scope: str | None, ours: dict[str, str]
+    kind: str, moment: str, path: str, scope: str | None, ours: dict[str, str], watching: dict[str, str]
 ) -> None:
     pool = at(moment, path)
-    pool["metadata"] |= {"namespace": "other", "ownerReferences": [{"kind": "Cluster", "name": "homelab"}]}
-    watched = health(ours[kind], pool)
+    watched = health(watching[kind], pool)
     assert "held" not in watched[1]
 
-    pool["metadata"]["namespace"] = "default"
     status, message = health(ours[kind], pool)
     assert status == watched[0]
     assert f"submit --scope {scope} --cluster homelab " in message if scope else message == watched[1]

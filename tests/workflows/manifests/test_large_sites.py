@@ -98,9 +98,22 @@ def test_argo_cd_health_script_of_a_large_fleet_reads_the_cluster_name_from_the_
     site = Site.model_validate(fleet(60, spread=True))
     (script,) = (lua for kind, lua in build_health_checks(site).items() if kind.name == "MachineDeployment")
     status = {"conditions": [{"type": "RollingOut", "status": "True"}]}
-    _, message = health(script, {"metadata": {"namespace": "n"}, "spec": {"clusterName": "c"}, "status": status})
-    assert message.endswith("submit --scope workers --cluster c --cluster-namespace n --namespace argo")
-    assert site.clusters[0].name not in script
+    name, namespace = site.clusters[-1].name, site.clusters[-1].namespace
+    _, message = health(script, {"metadata": {"namespace": namespace}, "spec": {"clusterName": name}, "status": status})
+    assert message.endswith(f"submit --scope workers --cluster {name} --cluster-namespace {namespace} --namespace argo")
+    assert script.count(name) == 1
+
+
+@pytest.mark.thorough
+def test_argo_cd_health_script_of_the_largest_fleet_still_tells_its_workers_from_others() -> None:
+    site = Site.model_validate(fleet(1000, spread=True, width=63))
+    checks = build_health_checks(site)
+    (script,) = (lua for kind, lua in checks.items() if kind.name == "MachineDeployment")
+    last = site.clusters[-1]
+    for name, expected in ((last.name, "Healthy"), ("other", "Degraded")):
+        pool = {"metadata": {"namespace": last.namespace}, "spec": {"clusterName": name}, "status": {"phase": "Failed"}}
+        assert health(script, pool)[0] == expected
+    assert len(compact(list(checks.values()))) < ANNOTATIONS
 
 
 @pytest.mark.thorough

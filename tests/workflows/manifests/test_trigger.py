@@ -8,6 +8,7 @@ import re
 from typing import Any
 
 import pytest
+import yaml
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 from pydantic import ValidationError
@@ -16,7 +17,8 @@ from guards.kube.argo.triggered import build_triggered_run
 from guards.shared.naming import WORKFLOW_TEMPLATE, triggered_workflow_name
 from tests.workflows.manifests.reading import TAG
 from workflows.manifests import events
-from workflows.sensor import WORKFLOW_NAME_TEMPLATE
+from workflows.sensor import WORKFLOW_NAME_TEMPLATE, event_bus
+from workflows.site import JetStream, Site
 
 Sensor = dict[str, Any]
 UID = "2b1c5f0e-5f0c-4a3e-9a55-3d9d1f6e7a10"
@@ -284,11 +286,17 @@ def test_event_bus_is_exported_only_when_configured(files: Any, rich_files: Any)
     assert bus["spec"]["jetstream"] == {  # no other user: it could not read the volumes of an existing bus
         "version": "2.10.29",
         "replicas": 3,
+        "streamConfig": "maxAge: 15m\nduplicates: 5m\n",  # an event has a whole control plane, with its inline secrets
         "persistence": {"accessMode": "ReadWriteOnce", "volumeSize": "1Gi"},
     }
     for name in ("event-source", "sensor"):
         (user,) = rich_files[f"capi-rollout/{name}-capi-rollout.yaml"]
         assert user["spec"]["eventBusName"] == "rollouts"
+
+
+def test_event_bus_with_one_server_asks_for_one_copy_of_its_stream(site: Site) -> None:
+    bus = event_bus(site, JetStream(version="2.10.29", replicas=1))
+    assert yaml.safe_load(bus["spec"]["jetstream"]["streamConfig"])["replicas"] == 1
 
 
 def test_sync_waves_order_event_bus_then_sensor_then_event_source(rich_files: Any) -> None:

@@ -19,11 +19,18 @@ from guards.kube.access import MACHINE_DEPLOYMENT
 from guards.shared.located import YamlNode
 from workflows.gitops.appliers.argo_cds import ArgoCdInstance
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.clusters.pairs import find_apply_order_pairs
+from workflows.gitops.clusters.pairs import find_apply_order_pairs, find_cluster_name
+from workflows.gitops.edits.values import has_placeholder
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
-from workflows.gitops.objects import Object
+from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import AppliedObject, Tree
-from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP, BLOCKING_STATES, HEALTH_KEY, PATCH_COMMAND
+from workflows.manifests.argocd import (
+    ARGO_CD_CONFIG_MAP,
+    BLOCKING_STATES,
+    HEALTH_KEY,
+    PATCH_COMMAND,
+    read_listed_clusters,
+)
 from workflows.manifests.metadata import SYNC_WAVE
 
 _DEADLOCK_REASON = "on a Kubernetes minor upgrade they wait for the control plane, so the sync deadlocks"
@@ -143,7 +150,7 @@ def check_sync_deadlock(tree: Tree) -> Iterator[VerifyFinding]:
             for argo_cd in tree.argo_cd_instances.find_instances(workers_applier, workers):
                 if argo_cd not in script_by_instance:
                     script_by_instance[argo_cd] = _find_health_script(tree, argo_cd)
-                yield from _check_argo_cd_wait(argo_cd, script_by_instance[argo_cd], workers)
+                yield from _check_argo_cd_wait(tree, argo_cd, script_by_instance[argo_cd], (workers_applier, workers))
 
 
 def _is_in_earlier_wave(workers: Object, control_plane: Object) -> bool:
@@ -171,7 +178,7 @@ def _check_flux_wait(tree: Tree, workers_applier: Applier, control_plane_applier
 
 
 def _check_argo_cd_wait(
-    argo_cd: ArgoCdInstance | None, script: YamlNode | None, workers: Object
+    tree: Tree, argo_cd: ArgoCdInstance | None, script: YamlNode | None, applied_workers: AppliedObject
 ) -> Iterator[VerifyFinding]:
     """Yield findings if Argo CD would wait for a MachineDeployment to be healthy before it applies the control plane.
 
@@ -180,8 +187,19 @@ def _check_argo_cd_wait(
     # If argocd-cm comes from git, a sync would undo `kubectl patch`. An empty command suggests editing the file.
     is_config_synced = argo_cd is not None and argo_cd.applier.manifest is not None
     command = "" if is_config_synced else PATCH_COMMAND
+    applier, workers = applied_workers
     if script:
-        if any(state in str(script.value) for state in BLOCKING_STATES):
+        listed = read_listed_clusters(str(script.value))
+        if listed is not None:
+            namespace = workers.namespace or applier.default_namespace
+            cluster = find_cluster_name(tree, applied_workers)
+            if not _may_be_listed(listed, namespace, cluster):
+                text = (
+                    f"the health check of MachineDeployments does not list Cluster {cluster}, must list it: "
+                    f"{_DEADLOCK_REASON}. List it in rollout.yaml, export, and use the new patch"
+                )
+                yield make_error("health-override", ARGO_CD_CONFIG_MAP, script.place, text, next=command)
+        elif any(state in str(script.value) for state in BLOCKING_STATES):
             states = ", ".join(BLOCKING_STATES)
             text = f"the health of MachineDeployments may be {states}, must be Healthy at once: {_DEADLOCK_REASON}"
             yield make_error("health-override", ARGO_CD_CONFIG_MAP, script.place, text, next=command)
@@ -193,6 +211,13 @@ def _check_argo_cd_wait(
         text = f"no {ARGO_CD_CONFIG_MAP} is in this tree, Argo CD must have {HEALTH_KEY} in it: {_DEADLOCK_REASON}"
         inspect_command = f"kubectl -n argocd get configmap {ARGO_CD_CONFIG_MAP} -o yaml | grep -A6 {HEALTH_KEY}"
         yield make_warning("health-override", workers, place, text, next=inspect_command)
+
+
+def _may_be_listed(listed: set[tuple[str, str]], namespace: str, cluster: str) -> bool:
+    """Return whether the health check lists a cluster, as far as git shows its namespace and name."""
+    if not cluster or has_placeholder(cluster):
+        return True
+    return any(name == cluster and may_be_same_namespace(other, namespace) for other, name in listed)
 
 
 def _find_health_script(tree: Tree, argo_cd: ArgoCdInstance | None) -> YamlNode | None:

@@ -7,8 +7,9 @@ A health check is a Lua script that gets one object as `obj`. This module wraps 
 that the message of a pool with machines left to remove ends with a *hint*: "Each machine is held until a run permits
 its removal ...", followed by the command that starts a run.
 
-The generated Lua defines the original check as `check()`, and up to three tables: `hints`, `held` and `exempt`. It ends
-with `_ADD_HINT`, which calls the check and appends the hint to its message.
+The generated Lua first returns for a pool whose cluster the config file does not list. It then defines the original
+check as `check()`, and up to three tables: `hints`, `held` and `exempt`. It ends with `_ADD_HINT`, which calls the
+check and appends the hint to its message.
 """
 
 import json
@@ -18,9 +19,16 @@ from guards.kube.access import MACHINE_DEPLOYMENT, ROLLOUT_PERMIT, TALOS_CONTROL
 from guards.kube.capi.control_planes.registry import KINDS
 from guards.parameters import Scope
 from guards.shared.admission import ScaleDownGatedPools
-from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION, permit_name
+from guards.shared.naming import PAUSED_ANNOTATION, permit_name
 from workflows.manifests.admission.policy import submit_command
-from workflows.manifests.argocd import CONTROL_PLANE_HEALTH, DEFAULT_HEALTH_CHECKS
+from workflows.manifests.argocd import (
+    CLUSTER_KEY,
+    CONTROL_PLANE_HEALTH,
+    DEFAULT_HEALTH_CHECKS,
+    FIND_CLUSTER,
+    return_if_unlisted,
+)
+from workflows.manifests.sizes import KIB, json_size
 from workflows.site import Site, strict
 
 _PERMIT_HEALTH = """\
@@ -43,12 +51,6 @@ return {status = "Healthy", message = message}
 
 _ADD_HINT = f"""\
 local result, status = check(), obj.status or {{}}
-local cluster = obj.spec.clusterName or (obj.metadata.labels or {{}})["{CLUSTER_LABEL}"]
-for _, owner in ipairs(obj.metadata.ownerReferences or {{}}) do
-  if owner.kind == "Cluster" then
-    cluster = owner.name
-  end
-end
 local conditions = {{}}
 for _, condition in ipairs((status.v1beta2 or status.v1beta2Status or {{}}).conditions or status.conditions or {{}}) do
   conditions[condition.type] = condition.status
@@ -78,14 +80,14 @@ end
 
 MAX_CLUSTER_HINTS = 50
 """With more gated clusters, all share one hint, because Argo CD's settings must fit into argocd-cm."""
-_CLUSTER_KEY = '(obj.metadata.namespace or "") .. "/" .. (cluster or "")'
-"""The Lua expression for NAMESPACE/NAME of the cluster that the checked object belongs to."""
+_MAX_REPEATED_LIST_BYTES = 60 * KIB
+"""A longer list of clusters fits into argocd-cm only once, and goes into the check that can hide a fault."""
 
 
 def build_health_checks(site: Site) -> dict[Kind, str]:
     """Return the Lua code of the Argo CD health checks, by kind.
 
-    The names of the gated clusters are written into that code, because a health check can read only the one
+    The names of the clusters are written into that code, because a health check can read only the one
     object that it checks.
     """
     non_talos_kinds = set()
@@ -98,10 +100,18 @@ def build_health_checks(site: Site) -> dict[Kind, str]:
     for kind in sorted(non_talos_kinds, key=str):
         by_kind[kind] = CONTROL_PLANE_HEALTH
     if not site.enforced:
-        return by_kind
+        return {kind: _select_clusters(site, kind) + check for kind, check in by_kind.items()}
 
-    pool_checks = {kind: _with_hints(site, kind, check) for kind, check in by_kind.items()}
+    pool_checks = {kind: _select_clusters(site, kind) + _with_hints(site, kind, lua) for kind, lua in by_kind.items()}
     return pool_checks | {ROLLOUT_PERMIT: _PERMIT_HEALTH}
+
+
+def _select_clusters(site: Site, kind: Kind) -> str:
+    """Return the Lua with which a pool's check begins. It leaves the pools of unlisted clusters to Argo CD's rules."""
+    selection = return_if_unlisted(kind, [(cluster.namespace, cluster.name) for cluster in site.clusters])
+    if kind != MACHINE_DEPLOYMENT and json_size(selection) > _MAX_REPEATED_LIST_BYTES:
+        return FIND_CLUSTER
+    return FIND_CLUSTER + selection
 
 
 def _with_hints(site: Site, kind: Kind, check: str) -> str:
@@ -120,7 +130,7 @@ def _with_hints(site: Site, kind: Kind, check: str) -> str:
         hint = _generic_hint(site, scope)
     else:
         hints_table = _hints_table(site, scope)
-        hint = f"hints[{_CLUSTER_KEY}]"
+        hint = f"hints[{CLUSTER_KEY}]"
 
     add_hint = _ADD_HINT % {"hint": hint, "condition": condition}
     return hints_table + check_function + held_table + exempt_table + add_hint
@@ -130,12 +140,12 @@ def _hint_condition(kind: Kind, *, has_held_pools: bool, has_exempt_pools: bool)
     """Return the Lua condition that the gate holds machines of the checked pool."""
     condition = _HAS_PENDING_REMOVALS.get(kind, f"{_ROLLING_OUT} or {_HAS_SURPLUS}")
     if has_held_pools:
-        is_held = f"is_held(held[{_CLUSTER_KEY}] or held.any, obj.metadata.name)"
+        is_held = f"is_held(held[{CLUSTER_KEY}] or held.any, obj.metadata.name)"
         condition += f" or {_HAS_SURPLUS} and {is_held}"
     if not has_exempt_pools:
         return condition
     name = "obj.metadata.name" if kind == MACHINE_DEPLOYMENT else '""'
-    return f'not exempt[{_CLUSTER_KEY} .. "/" .. {name}] and ({condition})'
+    return f'not exempt[{CLUSTER_KEY} .. "/" .. {name}] and ({condition})'
 
 
 def _generic_hint(site: Site, scope: Scope) -> str:

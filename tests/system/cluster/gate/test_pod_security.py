@@ -81,4 +81,6 @@ def test_generated_event_bus_is_refused_until_it_is_restricted_and_then_creates_
     apply(restricted=True)
     wait_for("the NATS server", is_ready, 120, 1)
     assert "/data/jetstream/store" in lab.log()
+    for_clients = management.get("eventbus", "generated", lab.namespace)["status"]["config"]["jetstream"]
+    assert "maxage: 15m" in for_clients["streamConfig"].lower()
     lab.kubectl("delete", "eventbus", "generated")

@@ -3,10 +3,14 @@
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.support.verify.trees import CLUSTER, flux, line_of, part, report, ruled, told, written
 from tests.workflows.gitops.rules.test_order import CONTROL_PLANE, HEAD, STEP, WORKERS, waves
 from workflows.gitops.rules.sync_order import check_sync_deadlock
+from workflows.manifests.admission.health import build_health_checks
+from workflows.manifests.argocd import health_patch
+from workflows.site import Site
 
 WAIT = ", wait: true"
 CHECKS = ", healthChecks: [{kind: Deployment}, {kind: MachineDeployment}]"
@@ -98,6 +102,20 @@ def test_verify_reports_an_argocd_cm_that_does_not_always_rate_machine_deploymen
     assert {each.subject for each in found if "storage" not in each.subject} == {of} - {""}
     assert all(line_of(each).startswith(line) for each in found)
     assert {each.next_command for each in found} <= {PATCH} or of == WORKERS
+
+
+@pytest.mark.parametrize(
+    ("namespace", "name", "is_listed"),
+    [("default", "homelab", True), ("other", "homelab", False), ("default", "other", False)],
+)
+def test_verify_accepts_the_exported_health_patch_only_for_the_clusters_that_it_lists(
+    namespace: str, name: str, is_listed: bool, tmp_path: Path
+) -> None:
+    clusters = [{"name": "first"}, {"name": name, "namespace": namespace}]
+    site = Site.model_validate({"image": {"name": "r/guards", "tag": "1"}, "clusters": clusters})
+    settings = yaml.safe_dump(health_patch(build_health_checks(site)))
+    found = ruled(tmp_path, {"x.yaml": CLUSTER, "cm.yaml": settings}, check_sync_deadlock)
+    assert {(each.rule, each.next_command) for each in found} == (set() if is_listed else {("health-override", PATCH)})
 
 
 @pytest.mark.parametrize(
