@@ -60,8 +60,6 @@ class PolicyEnforcement:
 
     inactive_reason: str | None  # why the policy is not in effect, or None if it is
     no_expiry_reason: str | None  # why an expiry would not be enforced, or None if it would
-    gates_delete: bool = False
-    """Whether the policy holds a control-plane machine by rejecting its DELETE, where it cannot check an expiry."""
 
 
 def probe_policy(cluster: ManagementCluster, gate: Gate, *, deletes: bool = False) -> PolicyProblem | None:
@@ -86,11 +84,7 @@ def probe_enforcement(
     rejection = _send_probe(cluster, gate)
     if problem := _find_policy_problem(gate, rejection, deletes=deletes):
         return PolicyEnforcement(inactive_reason=problem.message, no_expiry_reason=problem.message)
-    return PolicyEnforcement(
-        inactive_reason=None,
-        no_expiry_reason=_clock_problem(rejection, clock, sent_at),
-        gates_delete=GATES_DELETE_MARKER in rejection,
-    )
+    return PolicyEnforcement(inactive_reason=None, no_expiry_reason=_clock_problem(rejection, clock, sent_at))
 
 
 def _clock_problem(rejection: str, clock: Clock, sent_at: datetime) -> str | None:
@@ -149,5 +143,5 @@ def _missing_capability(gate: Gate, rejection: str, *, deletes: bool) -> PolicyP
             problem = f"an override has an expiry that may be ignored until `gate close`: {_NO_CLOCK_MESSAGE}"
             return PolicyProblem(problem, is_policy_outdated=True)
     if deletes and GATES_DELETE_MARKER not in rejection:
-        return PolicyProblem("the admission policy was exported for another controlPlaneProvider")
+        return PolicyProblem(f"the admission policy {OUTDATED_ADVICE}", is_policy_outdated=True)
     return None

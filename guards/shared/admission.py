@@ -18,11 +18,8 @@ GATES_SPEC_MARKER = " It ties each permit to a spec."
 """Present if the policy supports the RolloutPermit's `status.currentSets`."""
 GATE_CLOCK_PREFIX = " Its clock reads "
 """Present if permits can expire. The time follows."""
-GATES_DELETE_MARKER = " It gates the DELETE of the control-plane provider."
-"""Present if the policy also blocks Machine deletions without a permit.
-
-That is needed for a control-plane provider that deletes a Machine before it removes the etcd member.
-"""
+GATES_DELETE_MARKER = " It gates the DELETE of every control-plane provider."
+"""Present if the policy holds a provider that begins a removal by deleting the Machine, under any ServiceAccount."""
 
 SCALE_DOWN_STEP_LABEL = f"{KEY_PREFIX}strict"
 """The label whose value is the number of machines that one scale-down of a held pool may remove."""

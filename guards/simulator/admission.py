@@ -20,6 +20,7 @@ ETCD_LEAVING_ANNOTATION = "controlplane.cluster.x-k8s.io/etcd-leaving"
 ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
 DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
+_MOVED_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
 _SAME_MOMENT = timedelta(seconds=10)
 
 
@@ -67,8 +68,7 @@ class Admission:
         self._seconds = seconds
         self._wall_clock = wall
         self.has_binding = False  # without one, the policy is not in effect
-        self.gates_delete = False  # whether deletion is gated too, as for community Talos and kubeadm
-        self.pre_terminate_hook = ETCD_HOOK  # of the provider whose DELETE is gated
+        self.gates_delete = True  # false for a policy of an earlier release, which may not match the provider
         self.exempt_pool_names: set[str] = set()
         self.held = ScaleDownGatedPools()  # the pools whose scale-down needs a permit too
         self.cache_lag_seconds = 0.0  # until admission sees a write to the RolloutPermit
@@ -102,12 +102,12 @@ class Admission:
     def admits_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets the control-plane provider delete this Machine.
 
-        A permit is needed only if the Machine has the provider's pre-terminate hook and is not being remediated.
+        A permit is needed only if the Machine has a provider's pre-terminate hook, and is neither remediated nor moved.
         """
         if not self.gates_delete:
             return True
-        has_hook = self.pre_terminate_hook in machine.annotations
-        if has_hook and not _is_marked_for_remediation(machine):
+        has_hook = ETCD_HOOK in machine.annotations or KUBEADM_HOOK in machine.annotations
+        if has_hook and _MOVED_ANNOTATION not in machine.annotations and not _is_marked_for_remediation(machine):
             return self._admits_removal(machine, self._grants_for_delete())
         return self._apply_binding(is_valid=True)
 
@@ -256,7 +256,7 @@ class Admission:
         if "currentSetsExpireAt" in status:
             answer += f" Its clock reads {self._wall_clock():%Y-%m-%dT%H:%M:%SZ}."
         if self.gates_delete:
-            answer += " It gates the DELETE of the control-plane provider."
+            answer += " It gates the DELETE of every control-plane provider."
         return answer
 
 

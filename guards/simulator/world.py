@@ -107,8 +107,6 @@ class World(ClusterState):
         hook = _PRE_TERMINATE_HOOKS.get(self.provider)
         if hook:
             add_pre_terminate_hooks(self, self.machines(self.control_plane), hook)
-            self.admission.gates_delete = True
-            self.admission.pre_terminate_hook = hook
         if self.provider != KUBEADM:
             finalizer = COMMUNITY_FINALIZER if self.provider == COMMUNITY else SIDEROLABS_FINALIZER
             self.control_plane.finalizers = (finalizer,)

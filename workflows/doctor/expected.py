@@ -162,13 +162,9 @@ def object_keys(site: Site) -> Iterator[ObjectKey]:
 
 
 def _service_accounts(site: Site) -> Iterator[ObjectKey]:
-    """Yield this tool's ServiceAccounts, and those of the enforced clusters' control-plane providers."""
+    """Yield this tool's ServiceAccounts."""
     for account in required_accounts(site):
         yield ObjectKey(SERVICE_ACCOUNT, rbac.service_account_namespace(site, account), account)
-    for cluster in site.enforced:
-        for provider_account in site.gated_accounts_of(cluster).values():
-            namespace, _, name = provider_account.partition("/")
-            yield ObjectKey(SERVICE_ACCOUNT, namespace, name)
 
 
 def _gate_objects(site: Site) -> Iterator[ObjectKey]:

@@ -40,7 +40,6 @@ class GateEvidence:
     exempt_pool_keys: tuple[str, ...] | None = None  # as configured; None if they are unknown
     policy: GatePolicy | None = None
     controllers: tuple[ProviderController, ...] = ()
-    is_account_missing: bool = False  # the ServiceAccount that the policy names is known not to exist
     annotation_keys_by_machine: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The keys of the annotations of each control-plane Machine that is not being deleted."""
 

@@ -84,7 +84,7 @@ def _possible_providers(pool: GatedPool, evidence: GateEvidence) -> tuple[str, .
     if evidence.configured_providers:
         configured = evidence.configured_providers[0]
         return pool.providers[:1] if configured == registry.ANY_PROVIDER else (configured,)
-    if evidence.policy and all(map(evidence.policy.covers, registry.ADAPTERS)):
+    if evidence.policy:
         return pool.providers[:1]
     return pool.providers
 
@@ -111,12 +111,6 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
     """Return the gap that the control plane has if the adapter's provider runs it."""
     if adapter.gate is None:
         return GateGap(pool, f"the provider {adapter.provider} cannot be gated", f"set enforce: false {APPLY_HINT}")
-    if evidence.policy and not evidence.policy.covers(adapter):
-        if evidence.configured_providers:
-            fix = f"run {INSTALL_HINT}"
-        else:
-            fix = f"set controlPlaneProvider: {adapter.provider} {APPLY_HINT}"
-        return GateGap(pool, f"the admission policy was not exported for its provider, {adapter.provider}", fix)
     if doubt := find_foreign_hook(adapter, evidence.annotation_keys_by_machine):
         return GateGap(pool, doubt, UNCLEAR_PROVIDER_HINT)
     if isinstance(adapter.gate, DeleteGate):
@@ -125,22 +119,15 @@ def _provider_gap(pool: GatedPool, adapter: Adapter, evidence: GateEvidence) -> 
 
 
 def _delete_gate_gap(pool: GatedPool, hook: str, evidence: GateEvidence) -> GateGap | None:
-    """Return the gap of a delete gate, which matches only one ServiceAccount, and only Machines with the `hook`."""
+    """Return the gap of a delete gate, which matches only Machines with the `hook`."""
     without_hook = [machine for machine, keys in evidence.annotation_keys_by_machine.items() if hook not in keys]
     if without_hook:
         fix = "run a release of the provider that sets it (docs/providers.md)"
         return GateGap(pool, f"the annotation {hook} is missing on {join_truncated(without_hook)}", fix)
 
-    if evidence.policy is None:
-        return None
-    account = evidence.policy.accounts_by_hook[hook]
-    for controller in evidence.controllers:
-        if controller.service_account and controller.service_account != account:
-            cause = f"{controller.name} runs as {controller.service_account}, but the policy matches only {account}"
-            return GateGap(pool, cause, f"set controlPlaneServiceAccount: {controller.service_account} {APPLY_HINT}")
-    if evidence.is_account_missing and not evidence.controllers:
-        cause = f"the policy matches only ServiceAccount {account}, which does not exist"
-        return GateGap(pool, cause, f"set controlPlaneServiceAccount {APPLY_HINT}")
+    if evidence.policy and not evidence.policy.gates_deletes:
+        cause = "the admission policy is from an earlier release, and may not match its provider"
+        return GateGap(pool, cause, f"run {INSTALL_HINT}")
     return None
 
 

@@ -21,7 +21,7 @@ from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from workflows.holding.deployments import DEPLOYMENT, SERVICE_ACCOUNT, find_provider_deployments, read_controller
+from workflows.holding.deployments import DEPLOYMENT, find_provider_deployments, read_controller
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
 from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, read_policy
@@ -131,22 +131,8 @@ class GapReader:
             all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, ANY_LABELS, dict)
             deployments = find_provider_deployments(adapter, all_deployments, namespace)
             controllers = tuple(read_controller(deployment, adapter) for deployment in deployments)
-            evidence = replace(evidence, controllers=controllers)
-
-        # If no controller was found, at least check that the ServiceAccount which the policy names exists.
-        account = evidence.policy.gated_account(adapter) if evidence.policy else None
-        if account and not evidence.controllers:
-            with self._tolerate_read_errors("the provider's ServiceAccount"):
-                evidence = replace(evidence, is_account_missing=self._is_account_missing(account))
+            return replace(evidence, controllers=controllers)
         return evidence
-
-    def _is_account_missing(self, account: str) -> bool:
-        namespace, _, name = account.partition("/")
-        try:
-            self.cluster.get(SERVICE_ACCOUNT, namespace, name)
-        except NotFound:
-            return True
-        return False
 
     @contextmanager
     def _tolerate_read_errors(self, source: str) -> Iterator[None]:

@@ -46,6 +46,7 @@ spec:
       operations:
       - CREATE
       resources:
+      - machines
       - machinesets
       scope: Namespaced
     - apiGroups:
@@ -79,12 +80,6 @@ spec:
       // The object's owners, as KIND/NAME.
       (request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
         .map(o, o.kind + '/' + o.name)
-  - name: leavesEtcd
-    expression: |-
-      // The first write by which the Talos provider removes a control-plane machine.
-      request.kind.kind == 'Machine'
-      && object.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') == 'true'
-      && oldObject.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') != 'true'
   - name: replicas
     expression: "object.spec.?replicas.orValue(0)"
   - name: desired
@@ -152,12 +147,6 @@ spec:
         && (!has(p.generation) || p.generation == oldObject.metadata.generation)
         && request.operation != 'DELETE' && !(!has(p.expiresAt) || variables.clock.exists(now, now < timestamp(p.expiresAt)))) ? ''
       : size(variables.clock) > 0 ? ' Its permit has expired.' : ' The object has no managedFields, so the expiry of its permit cannot be checked.'
-  - name: startsUpdate
-    expression: |-
-      // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
-      variables.pools.exists(pool, pool.split('/')[0] in {'homelab': 'TalosControlPlane,KubeadmControlPlane'}[?variables.cluster].orValue('').split(','))
-      && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
-      && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
   - name: held
     expression: |-
       // With protect: strict, a scale-down of this MachineDeployment needs a permit.
@@ -224,6 +213,18 @@ spec:
       // A run has permitted a scale-down that takes this worker. That DELETE looks like the health check's.
       oldObject.metadata.name in variables.records && !has(variables.records[oldObject.metadata.name].departedAt)
       && params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (p.kind + '/' + p.name) in variables.pools)
+  - name: leavesEtcd
+    expression: |-
+      // The first write by which Sidero Labs' provider removes a control-plane machine.
+      request.kind.kind == 'Machine'
+      && object.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') == 'true'
+      && (request.operation == 'CREATE' || oldObject.metadata.?annotations[?'controlplane.cluster.x-k8s.io/etcd-leaving'].orValue('') != 'true')
+  - name: startsUpdate
+    expression: |-
+      // A control-plane provider's first write of an in-place update. Workers are held at their MachineSet.
+      variables.pools.exists(pool, pool.split('/')[0] in ['TalosControlPlane', 'KubeadmControlPlane'])
+      && object.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
+      && !oldObject.metadata.?annotations[?'in-place-updates.internal.cluster.x-k8s.io/update-in-progress'].hasValue()
   - name: remediating
     expression: |-
       // A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
@@ -232,14 +233,10 @@ spec:
           .exists(c, c.type == name && c.status == 'False'))
   - name: providerDeletes
     expression: |-
-      (variables.cluster in ['homelab']
-        && request.userInfo.username == 'system:serviceaccount:cacppt-system:default'
-        && 'pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup' in oldObject.metadata.?annotations.orValue({})
-        && !variables.remediating)
-      || (variables.cluster in ['homelab']
-        && request.userInfo.username == 'system:serviceaccount:capi-kubeadm-control-plane-system:capi-kubeadm-control-plane-manager'
-        && 'pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup' in oldObject.metadata.?annotations.orValue({})
-        && !variables.remediating)
+      // Any ServiceAccount may be the provider's. A provider takes its hook away before it deletes a whole control plane.
+      request.userInfo.username.startsWith('system:serviceaccount:') && !(request.userInfo.username in ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:serviceaccount:kube-system:namespace-controller', 'system:serviceaccount:argo:capi-rollout-remediator'])
+      && ['pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup', 'pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup'].exists(hook, hook in oldObject.metadata.?annotations.orValue({}))
+      && !('clusterctl.cluster.x-k8s.io/delete-for-move' in oldObject.metadata.?annotations.orValue({})) && !variables.remediating
   validations:
   - expression: |-
       // A control-plane machine needs a permit to leave etcd or to start an in-place update.
@@ -258,7 +255,7 @@ spec:
   - expression: |-
       // Before it grants a permit, a run sends a dry-run probe. The rejection proves that the policy is in effect.
       request.operation != 'UPDATE' || !object.?status.?probe.hasValue()
-    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.' + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0 ? ' Its clock reads ' + string(variables.clock[0]) + '.' : '') + (variables.cluster in ['homelab'] ? ' It gates the DELETE of the control-plane provider.' : '')"
+    messageExpression: "'capi-rollout gate is live at resourceVersion ' + params.metadata.resourceVersion + '. It ties each permit to a spec.' + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0 ? ' Its clock reads ' + string(variables.clock[0]) + '.' : '') + ' It gates the DELETE of every control-plane provider.'"
     reason: Invalid
   - expression: |-
       // A permit is for one spec. The controller writes the current MachineSet first and stops at a rejection.
@@ -301,7 +298,15 @@ spec:
   - expression: |-
       // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
       request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0
+      // `submit --replace` may run as a ServiceAccount. Unlike a provider, it sends the Machine's UID with its DELETE.
+      || params.?status.?goAheads.orValue([]).exists(p, !has(p.revokedAt) && p.uid == oldObject.metadata.uid
+        && p.uid == request.?options.?preconditions.?uid.orValue(''))
     messageExpression: "'held by capi-rollout until a run permits removing this control-plane machine.' + variables.lapsed + ' If no run is active: capi-rollout submit --scope all --cluster ' + variables.cluster + ' --cluster-namespace default --namespace argo'"
+    reason: Forbidden
+  - expression: |-
+      // The provider would find its annotation in place, and remove the machine without a write that the gate could reject.
+      request.operation != 'CREATE' || !variables.leavesEtcd || variables.open
+    message: "held by capi-rollout: a Machine with the annotation controlplane.cluster.x-k8s.io/etcd-leaving could be removed without a permit. Remove that annotation from the Machine, or from the template that sets it"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -148,7 +148,6 @@ def test_enforce_mode_is_refused_if_the_configured_talos_provider_is_not_the_ins
     installed: str, exported: str
 ) -> None:
     cluster = Cluster(provider=installed)
-    cluster.admission.gates_delete = exported == COMMUNITY
     cluster.commit("cp")
     ended = cluster.run(controlPlaneProvider=exported)
     ended.refused("provider")

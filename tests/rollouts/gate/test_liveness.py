@@ -167,9 +167,10 @@ def test_budget_violation_in_enforce_mode_suggests_the_explain_command_instead_o
     assert "capi-rollout explain --cluster homelab" in run.sentence
 
 
-def test_gate_is_reported_as_inactive_if_its_policy_is_for_another_control_plane_provider():
+def test_gate_is_reported_as_inactive_if_an_earlier_policy_may_miss_the_provider():
     cluster = Cluster("cp")
     asked = Parameters(cluster_name="homelab", enforce=True, control_plane_provider="kubeadm")
-    assert "controlPlaneProvider" in gate_inactive_reason(cluster, cluster, asked, tries=1)
+    cluster.admission.gates_delete = False
+    assert "earlier release" in gate_inactive_reason(cluster, cluster, asked, tries=1)
     cluster.admission.gates_delete = True
     assert gate_inactive_reason(cluster, cluster, asked, tries=1) is None

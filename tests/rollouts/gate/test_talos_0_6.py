@@ -77,7 +77,6 @@ def test_no_machine_goes_until_the_bootstrap_provider_is_upgraded_too():
 @pytest.mark.parametrize("configured", ["any", "talos", "talos-community"])
 def test_no_machine_goes_while_both_providers_have_left_their_finalizers(configured):
     cluster = Cluster("cp", "w", provider_line="0.6")
-    cluster.admission.gates_delete = configured != "talos"
     cluster.control_plane.finalizers += ("talos.controlplane.cluster.x-k8s.io/finalizer",)
     cluster.touch(cluster.control_plane)
     run = cluster.run(controlPlaneProvider=configured)

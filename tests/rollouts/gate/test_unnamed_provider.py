@@ -26,13 +26,12 @@ def test_a_policy_that_does_not_hold_the_detected_provider_is_refused(provider: 
     cluster.admission.gates_delete = False
     run = cluster.run()
     assert run.exit != 0
-    assert "another controlPlaneProvider" in run.sentence
+    assert "from an earlier release" in run.sentence
     assert cluster.removed == []
 
 
 def test_an_upgrade_to_the_community_provider_during_the_run_stays_under_the_gate() -> None:
     cluster = Cluster("cp")
-    cluster.admission.gates_delete = True  # as the policy does if the config names no provider
     cluster.on_removal("cp-1", cluster.upgrade_provider)
     cluster.run().succeeded()
     assert [removal.permitted for removal in cluster.judge.removals.values()] == [True] * 3

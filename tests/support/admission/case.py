@@ -31,8 +31,8 @@ class Installation:
     """Whether `protect: strict` holds the scale-downs of every MachineDeployment but `cloud`."""
     has_permit: bool = True
     """Whether the RolloutPermit exists."""
-    names_provider: bool = True
-    """Whether the config file says which provider the cluster has."""
+    named: str | None = None
+    """The provider that the config file names instead of the true one, or "" if it names none."""
 
 
 @dataclass(frozen=True)
@@ -102,13 +102,17 @@ class Scale(Patch):
 
 @dataclass(frozen=True)
 class Create:
-    """The MachineDeployment controller creates the subject."""
+    """The controller of its owner creates the subject."""
 
 
 @dataclass(frozen=True)
 class Delete:
     by_provider: bool = True
     """Whether the controller of the Machine's owner sends it, and not a person."""
+    account: str = ""
+    """The ServiceAccount that sends it, as NAMESPACE:NAME, if not the usual one. $RUNS is the runs' namespace."""
+    names_uid: bool = False
+    """Whether the Machine's UID is a precondition, as with `submit --replace`."""
 
 
 @dataclass(frozen=True)
@@ -164,5 +168,6 @@ class Case:
         exists = self.subject.cluster == "a" and (
             self.subject.owner[0] == owners[self.subject.kind] or is_worker_delete
         )
-        is_sent = type(self.write) is not Patch and self.write != Delete(by_provider=False)
-        return exists and is_sent
+        is_sent = type(self.write) is not Patch and (not isinstance(self.write, Delete) or self.write == Delete())
+        creates_machine = self.write == Create() and self.subject.kind == "Machine"
+        return exists and is_sent and not creates_machine

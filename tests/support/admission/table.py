@@ -278,6 +278,8 @@ for _provider in _HOOKS:
             "cluster override with an expiry": Case(_subject, Delete(), override("Cluster/a", expiresAt=LATER)),
             "unhealthy, but not handed over": Case(hooked(_provider, "unhealthy", **_health("False")), Delete()),
             "healthy again": Case(hooked(_provider, "recovered", **_health("True", "False")), Delete()),
+            "neighbour that names another provider": Case(hooked(_provider, "talos", cluster="b"), Delete()),
+            "go-ahead": Case(_subject, Delete(), GO_AHEAD),
             "leaving etcd is still held": Case(MACHINE, LEAVE),
             "a worker is still held": Case(SET, Scale(2)),
             "probe": Case(MACHINE, Status({"probe": True}), says="It gates the DELETE"),
@@ -303,7 +305,6 @@ for _provider in _HOOKS:
             "teardown has removed the hook": Case(MACHINE, Delete()),
             "remediation": Case(hooked(_provider, "remediating", **_health("False", "False")), Delete()),
             "already deleting": Case(hooked(_provider, "deleting", deleting=True), Delete()),
-            "neighbour with another provider": Case(hooked(_provider, "talos", cluster="b"), Delete()),
             "watch mode": Case(hooked(_provider, "unguarded", cluster="watched"), Delete()),
             "other change of a machine": Case(MACHINE, TOUCH),
             "worker permit": Case(SET, Scale(2), permit("MachineSet")),
@@ -311,12 +312,51 @@ for _provider in _HOOKS:
         f"{_provider}: ",
         on=_on,
     )
-_add(ADMITTED, {"delete by a provider that leaves etcd first": Case(hooked(COMMUNITY), Delete())})
 
-# The config file names no provider.
+# The provider runs under another ServiceAccount, or something else does.
 
-for _provider in _HOOKS:
-    _on, _label = Installation(_provider, names_provider=False), f"unnamed {_provider}: "
+_KUBEADM, _HOOKED = Installation("kubeadm"), hooked("kubeadm")
+_MOVED = replace(
+    _HOOKED, name="moved", annotations=_HOOKED.annotations | {"clusterctl.cluster.x-k8s.io/delete-for-move": ""}
+)
+_REPLACE = Delete(account="ci:deployer", names_uid=True)
+for _account in (
+    "capi-providers:capi-kubeadm-control-plane-manager",
+    "capi-providers:renamed",
+    "capi-system:capi-manager",
+    "kube-system:default",
+    "$RUNS:default",
+    "elsewhere:generic-garbage-collector",
+    "elsewhere:capi-rollout-remediator",
+):
+    _add(REJECTED, {f"provider as {_account}": Case(_HOOKED, Delete(account=_account))}, on=_KUBEADM)
+_add(
+    REJECTED,
+    {
+        "replace without a go-ahead": Case(_HOOKED, _REPLACE),
+        "go-ahead for another machine": Case(_HOOKED, _REPLACE, {"goAheads": [GO_AHEAD["goAheads"][0] | {"uid": "b"}]}),
+        "revoked go-ahead": Case(_HOOKED, _REPLACE, {"goAheads": [GO_AHEAD["goAheads"][0] | {"revokedAt": THEN}]}),
+    },
+    on=_KUBEADM,
+)
+_add(
+    ADMITTED,
+    {
+        "moved provider with a permit": Case(_HOOKED, Delete(account="capi-providers:renamed"), permit("Machine")),
+        "garbage collector": Case(_HOOKED, Delete(account="kube-system:generic-garbage-collector")),
+        "deleted Namespace": Case(_HOOKED, Delete(account="kube-system:namespace-controller")),
+        "remediation by a run": Case(_HOOKED, Delete(account="$RUNS:capi-rollout-remediator")),
+        "clusterctl move as a ServiceAccount": Case(_MOVED, Delete(account="ci:deployer")),
+        "clusterctl move, whoever deletes": Case(_MOVED, Delete()),
+        "replace as a ServiceAccount": Case(_HOOKED, _REPLACE, GO_AHEAD),
+    },
+    on=_KUBEADM,
+)
+
+# The config file names no provider, or a wrong one.
+
+for _provider, _named in (("kubeadm", ""), ("kubeadm", "other"), (COMMUNITY, "talos")):
+    _on, _label = Installation(_provider, named=_named), f"{_provider} named {_named or 'nothing'}: "
     _updated = machine("updated-unnamed", hooked(_provider).owner)
     _add(REJECTED, {"no permit": Case(hooked(_provider), Delete()), "update": Case(_updated, UPDATE)}, _label, on=_on)
     _add(
@@ -328,13 +368,26 @@ for _provider in _HOOKS:
         _label,
         on=_on,
     )
-_on = Installation(names_provider=False)
-_add(REJECTED, {"no permit": Case(MACHINE, LEAVE)}, "unnamed talos: ", on=_on)
+_add(ADMITTED, {"delete after leaving etcd": Case(MACHINE, Delete())})
+
+# A Machine is created.
+
+BORN_LEAVING = machine("born-leaving", annotations={LEAVING: "true"})
+_add(
+    REJECTED,
+    {
+        "new machine that is leaving": Case(BORN_LEAVING, Create()),
+        "new machine that is leaving, beside a permit": Case(BORN_LEAVING, Create(), permit("Machine")),
+    },
+    says="held by capi-rollout: a Machine with the annotation",
+)
 _add(
     ADMITTED,
-    {"permit": Case(MACHINE, LEAVE, permit("Machine")), "delete after leaving etcd": Case(MACHINE, Delete())},
-    "unnamed talos: ",
-    on=_on,
+    {
+        "new machine": Case(machine("new"), Create(), PINNED | permit("Machine")),
+        "new machine that is staying": Case(machine("born-staying", annotations={LEAVING: "false"}), Create()),
+        "new machine that is leaving an open cluster": Case(BORN_LEAVING, Create(), OPEN_CLUSTER),
+    },
 )
 
 # A pool is exempt.

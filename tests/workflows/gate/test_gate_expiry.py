@@ -127,7 +127,6 @@ def test_expired_override_of_a_control_plane_counts_only_if_it_admits_the_provid
     lab: Enforced, is_gated_at_delete: bool, state: str
 ) -> None:
     protect(lab)
-    lab.person.admission.gates_delete = True
     if is_gated_at_delete:
         lab.person.upgrade_provider()
     assert open_gate(lab, "--pool", CP, "--for", "1m", "--yes").exit_code == 0

@@ -5,7 +5,7 @@ import pytest
 from guards.exits import Exit
 from tests.support.plan.enforced import GATED, change
 from tests.support.verify.trees import said
-from tests.workflows.holding.test_gaps import RIGHT, TREES, policy_for, release
+from tests.workflows.holding.test_gaps import KUBEADM, TREES, earlier_policy, policy_for, release
 from tests.workflows.holding.test_gaps import installed as installed
 from workflows.plan.document import of_files
 
@@ -18,25 +18,18 @@ def unhook_one_member(cluster):
     cluster.simulation.touch(machine)
 
 
-def switch_to_the_fork(cluster):
-    cluster.simulation.upgrade_provider()
-    cluster.simulation.advance(5)
-
-
 def remove_policy(cluster):
     cluster.remove("ValidatingAdmissionPolicy", "capi-rollout-gate")
     cluster.simulation.admission.has_binding = False  # the simulator does not read the stored policy
 
 
 CAUSES = {
-    "another provider": ("talos", switch_to_the_fork),
-    "another account": ("kubeadm", lambda cluster: cluster.provider_pod.update(serviceAccountName="moved")),
     "old release": ("talos", release("0.5.9")),
     "new prerelease": ("talos", release("0.7.0-alpha.0")),
     "one member without the hook": ("kubeadm", unhook_one_member),
     "no policy": ("talos", remove_policy),
     "policy of another cluster": ("talos", policy_for(name="homelab-2")),
-    "policy of another provider": ("talos", policy_for(**RIGHT)),
+    "policy of an earlier release": ("kubeadm", earlier_policy),
     "policy that exempts workers": ("talos", policy_for(exempt={"machineDeployments": ["homelab-workers"]})),
 }
 
@@ -44,7 +37,7 @@ CAUSES = {
 @pytest.mark.parametrize("cause", CAUSES)
 def test_status_says_gate_down_and_plan_fails(run, installed, cause):
     provider, edit = CAUSES[cause]
-    cluster = installed(provider, **RIGHT if provider == "kubeadm" else {})
+    cluster = installed(provider, **KUBEADM if provider == "kubeadm" else {})
     assert "gate live" in run("status").stdout
     edit(cluster)
     assert "gate down" in run("status").output

@@ -9,7 +9,6 @@ import yaml
 
 from guards.drill.rows import DrillRow
 from guards.exits import Exit
-from guards.kube.capi.control_planes.talos_community import CLEANUP_HOOK
 from guards.shared.naming import GATE_DISABLED, GATE_LABEL
 from tests.support.checks.config import METAL
 from tests.support.cli.fakeapi import kubeconfig, status
@@ -18,10 +17,7 @@ from tests.support.plan.enforced import GATED, change
 from tests.support.verify.topology import item
 from tests.support.verify.trees import CLUSTER, committed, newer, said, texts, written
 from workflows import drill
-from workflows.holding.policy import read_policy
-from workflows.manifests.admission import policy
 from workflows.manifests.admission.objects import POLICY_FILE, build_gate_files
-from workflows.manifests.admission.policy import GatedDelete
 from workflows.plan.document import of_files
 from workflows.site import Site, load
 
@@ -70,20 +66,22 @@ def without_hooks(cluster):
         cluster.simulation.touch(machine)
 
 
-RIGHT = KUBEADM | {"controlPlaneServiceAccount": "programs/default"}
+def earlier_policy(cluster):
+    """Give the policy the answer to a probe of the releases that matched only one ServiceAccount."""
+    stored = cluster.the("ValidatingAdmissionPolicy", "capi-rollout-gate")
+    stored.update(json.loads(json.dumps(stored).replace("DELETE of every control", "DELETE of the control")))
+
+
 LIVE = {
     "Talos for kubeadm": ("kubeadm", TALOS, None),
-    "no provider, and another account": ("kubeadm", {}, None),
     "kubeadm for Talos": ("talos", KUBEADM, None),
     "Sidero's for the community's": ("talos-community", TALOS, None),
     "the community's for Sidero's": ("talos", {"controlPlaneProvider": "talos-community"}, None),
-    "another account": ("kubeadm", KUBEADM, None),
-    "no such account": ("kubeadm", KUBEADM, lambda cluster: cluster.remove("Deployment", "cacppt")),
-    "no hook": ("kubeadm", RIGHT, without_hooks),
+    "no hook": ("kubeadm", KUBEADM, without_hooks),
     "too old": ("talos", {}, release("0.5.12")),
     "too new": ("talos", {}, release("0.7.0")),
-    "policy of another provider": ("kubeadm", RIGHT, policy_for(**TALOS)),
-    "no provider, and the policy of one": ("talos-community", {}, policy_for(**TALOS)),
+    "policy of an earlier release": ("kubeadm", KUBEADM, earlier_policy),
+    "no provider, and an earlier policy": ("talos-community", {}, earlier_policy),
     "policy with an exemption": ("talos", {}, policy_for(exempt={"controlPlane": True})),
 }
 
@@ -110,6 +108,8 @@ def test_fault_is_reported_before_anything_changes(run, installed, case):
     [
         ("talos", "cacppt-system/default"),
         ("talos-community", "cacppt-system/default"),
+        ("talos-community", "capi-providers/renamed"),
+        ("kubeadm", "capi-providers/renamed"),
         ("kubeadm", "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager"),
     ],
 )
@@ -137,13 +137,16 @@ def test_without_a_provider_in_the_config_an_unsupported_one_is_reported_as_not_
         assert "gate does not hold RKE2ControlPlane" in " ".join(result.output.split()), command
 
 
-def test_every_command_reports_a_wrong_account(run, installed, monkeypatch):
-    world = installed("kubeadm", **KUBEADM).simulation
+def test_every_command_reports_a_gap(run, installed, monkeypatch):
+    cluster = installed("kubeadm", **KUBEADM)
+    earlier_policy(cluster)
+    cluster.simulation.admission.exempt_pool_names.add("homelab-cp")  # that policy misses the provider
+    world = cluster.simulation
     for pool in ("homelab-cp", "homelab-workers"):
         world.change_pool_spec(pool, config="2")
     world.advance(300)
     monkeypatch.setattr("workflows.drills.workflow._submit_and_await", lambda *_: ("drill", []))
-    for command in ("status", "explain", "plan", "doctor", "drill", "gate close", "install --no-apply --no-connect"):
+    for command in ("status", "explain", "plan", "doctor", "drill", "gate close"):
         output = " ".join(run(*command.split()).output.split())
         assert "gate does not hold KubeadmControlPlane homelab-cp" in output, command
         assert "gate live" not in output
@@ -201,7 +204,7 @@ def test_evidence_that_cannot_be_read_is_named(run, installed):
 
 
 def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, installed, folder):
-    installed("kubeadm", **RIGHT).remove("WorkflowTemplate", "capi-rollout-orchestrator")
+    installed("kubeadm", **KUBEADM).remove("WorkflowTemplate", "capi-rollout-orchestrator")
     (folder / "rollout.yaml").unlink()
     assert document(run, "status", "--cluster", "homelab")["gate"]["state"] == "live"
 
@@ -221,14 +224,6 @@ def test_offline_init_says_if_it_names_no_provider(run, flags, warns):
     assert load("new.yaml").clusters[0].control_plane_provider == (None if warns else "talos")
 
 
-@pytest.mark.parametrize("held", [0, 2, 28, 30])
-def test_policy_is_read_back_however_it_lists_its_clusters(held):
-    names = [f"c{number}" for number in range(30)]
-    deletes = [GatedDelete(name, "a/b", CLEANUP_HOOK, remediates_itself=True) for name in names[:held]]
-    exported = {"spec": policy.policy_spec("argo", "default", names, deletes=deletes)}
-    assert [name for name in names if "a/b" in read_policy(exported, name).accounts_by_hook.values()] == names[:held]
-
-
 def with_objects(*objects, text=CLUSTER):
     return f"{text}---\n{yaml.safe_dump_all(objects)}"
 
@@ -245,7 +240,6 @@ OLD = {
     "spec": {"version": "v0.5.12"},
 }
 TREES = {
-    "another provider": with_objects(*gate(**KUBEADM)),
     "no policy": with_objects(gate()[1]),
     "policy of another cluster": with_objects(gate(name="lab")[0], gate()[1]),
     "binding that only warns": GATED.replace("- Deny", "- Warn"),
@@ -264,7 +258,7 @@ def test_fault_in_a_tree_fails_verify_and_plan(tmp_path, case):
 
 
 def test_correction_does_not_count_for_a_change_in_the_same_range(tmp_path):
-    plan = of_files(change(tmp_path, TREES["another provider"], newer("cp", text=GATED)))
+    plan = of_files(change(tmp_path, TREES["binding that only warns"], newer("cp", text=GATED)))
     assert plan.exit == Exit.REFUSED
     assert not plan.clusters[0].enforced
 
@@ -310,27 +304,15 @@ def test_corrected_config_file_only_needs_an_export(run, folder):
     assert "set controlPlaneProvider" not in output
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "is_pending", "is_refused"),
-    [
-        (RIGHT, TALOS, True, True),
-        (RIGHT, {}, True, True),
-        (RIGHT, KUBEADM, True, True),
-        (RIGHT, {}, False, False),
-        (KUBEADM, KUBEADM, True, False),
-        (KUBEADM, RIGHT, True, False),
-    ],
-    ids=["another provider", "no provider", "no account", "at rest", "open already", "correction"],
-)
-def test_install_does_not_release_a_held_control_plane(run, installed, folder, before, after, is_pending, is_refused):
-    world = installed("kubeadm", **before).simulation
-    if is_pending:
-        world.change_pool_spec("homelab-cp", config="2")
-        world.advance(300)
+@pytest.mark.parametrize("after", [{}, KUBEADM | {"controlPlaneServiceAccount": "wrong/account"}], ids=str)
+def test_no_provider_setting_releases_a_held_control_plane(run, installed, folder, after):
+    world = installed("kubeadm", **KUBEADM).simulation
+    world.change_pool_spec("homelab-cp", config="2")
+    world.advance(300)
     (folder / "rollout.yaml").write_text(yaml.safe_dump(config(**after)))
     result = run("install", "--no-apply", "--no-connect", "--no-sync-period", "--yes")
-    assert result.exit_code == (Exit.REFUSED if is_refused else Exit.DONE), result.output
-    assert (folder / "overlay").exists() is not is_refused
+    assert result.exit_code == Exit.DONE, result.output
+    assert next(yaml.safe_load_all(next(folder.rglob(POLICY_FILE)).read_text())) == gate(**KUBEADM)[0]
 
 
 @pytest.mark.parametrize("enforce", [False, True])

@@ -13,7 +13,6 @@ import yaml
 
 from guards.exits import Exit
 from guards.kube.argo.applied import read_installed_parameters
-from tests.support.admission.comparison import assert_holds_other_providers_too
 from tests.support.cli.installation import Installation
 from tests.support.storage.cloudnativepg import World, serve
 from tests.support.verify.trees import committed, report
@@ -84,8 +83,7 @@ def harmless(lab):
 def holds_every_provider(lab):
     lab.apply()
     (parts, settings, steps), (safe_parts, safe_settings, safe_steps) = lab.what_protects(), lab.safety
-    ((policy, safe_policy),) = (pair for pair in zip(parts, safe_parts, strict=True) if pair[0] != pair[1])
-    assert_holds_other_providers_too(policy["spec"], safe_policy["spec"])
+    assert parts == safe_parts
     assert "controlPlaneProvider" not in settings, "a run detects it"
     assert (settings | {"controlPlaneProvider": "talos"}, steps) == (safe_settings, safe_steps)
     assert lab.status()["gate"]["state"] == "live"
@@ -165,7 +163,7 @@ VERDICTS = {
 }
 WITH_KUBEADM = {
     "clusters.controlPlaneProvider": [(REMOVED, rejected), ("talos-community", gate_down)],
-    "clusters.controlPlaneServiceAccount": [(REMOVED, gate_down), ("programs/other", gate_down)],
+    "clusters.controlPlaneServiceAccount": [(REMOVED, harmless), ("programs/other", harmless)],
 }
 
 

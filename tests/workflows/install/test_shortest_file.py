@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.admission.comparison import assert_holds_other_providers_too
 from workflows.exporter.overlay import render_overlay
 from workflows.safeguards import describe_disabled_safeguards
 from workflows.site import Site, load, schema
@@ -74,11 +73,7 @@ def test_shortest_file_exports_the_gate_and_the_backstop_of_an_installed_one(ins
     assert installed.keys() == shortest.keys()
     gate_files = [path for path in installed if path.name.startswith("gate-")]
     assert len(gate_files) == 3
-    (policy_file,) = (path for path in gate_files if installed[path] != shortest[path])
-    policy, *bindings = yaml.safe_load_all(shortest[policy_file])
-    installed_policy, *installed_bindings = yaml.safe_load_all(installed[policy_file])
-    assert bindings == installed_bindings
-    assert_holds_other_providers_too(policy["spec"], installed_policy["spec"])
+    assert [path for path in gate_files if installed[path] != shortest[path]] == []
 
 
 @pytest.mark.thorough

@@ -9,7 +9,6 @@ from pydantic import ValidationError
 from guards.flags import read_parameters
 from tests.support.export.lua import health
 from tests.workflows.manifests.test_filter import control_plane, passes
-from workflows.holding.policy import read_policy
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
 from workflows.manifests.admission.health import build_health_checks
@@ -41,10 +40,6 @@ def provider_grants(site: Site) -> dict[str, set[str]]:
 
 def policy(site: Site) -> dict[str, Any]:
     return dict(objects.build_gate_files(site)[objects.POLICY_FILE][0]["spec"])
-
-
-def gates_provider_delete(site: Site) -> bool:
-    return any(variable["name"] == "providerDeletes" for variable in policy(site)["variables"])
 
 
 def test_kubeadm_config_grants_no_rbac_on_talos_resources() -> None:
@@ -91,22 +86,13 @@ def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_do
     assert told(site(TALOS, KUBEADM | {"namespace": "lab"})) == "default/TalosControlPlane,lab/KubeadmControlPlane"
 
 
-def test_admission_policy_gates_a_providers_delete_only_if_a_kubeadm_cluster_is_in_enforce_mode() -> None:
-    assert not gates_provider_delete(site(TALOS))
-    assert not gates_provider_delete(site(enforce=True, controlPlaneProvider="other"))
-    assert not gates_provider_delete(site(TALOS, KUBEADM | {"enforce": False}))
-    assert gates_provider_delete(site(enforce=True, **KUBEADM))
+@pytest.mark.parametrize("provider", ["talos", "talos-community", "kubeadm", "other"])
+def test_admission_policy_does_not_depend_on_the_named_provider(provider: str) -> None:
+    assert policy(site(controlPlaneProvider=provider)) == policy(site())
 
 
-def test_without_a_provider_the_gate_roles_and_health_checks_cover_every_supported_one() -> None:
+def test_without_a_provider_the_roles_and_health_checks_cover_every_supported_one() -> None:
     unnamed = site()
-    held = read_policy({"spec": policy(unnamed)}, "a").accounts_by_hook
-    assert {hook.rpartition("/")[2]: account for hook, account in held.items()} == {
-        "tcp-cleanup": "cacppt-system/default",
-        "kcp-cleanup": "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
-    }
-    assert gates_provider_delete(unnamed)
-    assert "'TalosControlPlane,KubeadmControlPlane'" in json.dumps(policy(unnamed))  # for in-place updates
     for role in ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-backstop"):
         assert {"taloscontrolplanes", "kubeadmcontrolplanes"} <= provider_grants(unnamed)[role], role
     assert {"TalosControlPlane", "KubeadmControlPlane"} <= {kind.name for kind in build_health_checks(unnamed)}
@@ -114,20 +100,6 @@ def test_without_a_provider_the_gate_roles_and_health_checks_cover_every_support
 
 def test_without_a_provider_the_trigger_watches_no_further_crd() -> None:
     assert trigger(site()) == trigger(site(TALOS))
-
-
-def test_the_account_of_one_provider_does_not_replace_those_of_a_cluster_that_names_none() -> None:
-    found = site(KUBEADM, {}, controlPlaneServiceAccount="shared/kcp")
-    assert "shared/kcp" not in read_policy({"spec": policy(found)}, "b").accounts_by_hook.values()
-    with pytest.raises(ValidationError, match="needs controlPlaneProvider"):
-        site({"controlPlaneServiceAccount": "own/kcp"})
-
-
-def test_cluster_level_control_plane_service_account_overrides_top_level_one() -> None:
-    own = KUBEADM | {"controlPlaneServiceAccount": "own/kcp"}
-    found = site(KUBEADM, own, {}, enforce=True, controlPlaneServiceAccount="shared/kcp")
-    assert [found.service_account_of(each) for each in found.clusters] == ["shared/kcp", "own/kcp", None]
-    assert all(f"'system:serviceaccount:{each}:kcp'" in json.dumps(policy(found)) for each in ("shared", "own"))
 
 
 def test_remediation_is_enabled_for_a_talos_cluster_but_not_for_a_kubeadm_cluster() -> None:

@@ -1,12 +1,12 @@
 """Check that the gate can hold each cluster's control-plane provider.
 
-Providers begin a machine's removal with different requests, and the admission policy is generated for one of them. With
-the wrong provider, release or ServiceAccount, the policy is active but never matches. That is a gap.
+Providers begin a machine's removal with different requests. With an unknown kind or release, the policy is active but
+never matches. That is a gap.
 
 `adapter.gate` says which request the policy rejects:
 
 - `AnnotationGate`: the write of the annotation `etcd-leaving`. This depends on the provider's release.
-- `DeleteGate`: the DELETE of the Machine. This depends on the ServiceAccount as which the provider runs.
+- `DeleteGate`: the DELETE of the Machine. The provider must run as a ServiceAccount, whichever that is.
 """
 
 from collections.abc import Iterator
@@ -17,15 +17,14 @@ from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, Del
 from guards.kube.fields import get_label, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.shared.messages.cli_hints import INSTALL_COMMAND
 from guards.shared.naming import CLUSTER_LABEL, policy_name
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY, SERVICE_ACCOUNT
-from workflows.doctor.rows import ResultRow, Severity, failure_row, good, warning_row
+from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY
+from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 from workflows.holding.deployments import ProviderController, find_provider_deployments, read_controller
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
 from workflows.holding.gaps import find_gap
-from workflows.holding.policy import GatePolicy, read_policy
+from workflows.holding.policy import read_policy
 from workflows.site import Cluster
 
 
@@ -41,19 +40,8 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
         yield row.for_cluster(cluster_name)
     elif adapter:
         controllers = _find_controllers(facts, cluster, adapter)
-        for row in (*report_controllers(adapter, controllers), *_check_policy_account(facts, cluster, adapter)):
+        for row in report_controllers(adapter, controllers):
             yield row.for_cluster(cluster_name)
-
-
-def _check_policy_account(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> Iterator[ResultRow]:
-    """Fail if the installed policy gates another ServiceAccount than the one configured for the provider."""
-    account = facts.site.gated_account_of(cluster, adapter)
-    policy = facts.get(POLICY, ALL_NAMESPACES, policy_name(cluster.namespace))
-    if not account or not policy:
-        return
-    if read_policy(policy, cluster.name).gated_account(adapter) != account:
-        message = f"the applied policy does not hold ServiceAccount {account}"
-        yield failure_row(message, INSTALL_COMMAND)
 
 
 def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -140,24 +128,14 @@ def _control_plane_pool(live_cluster: Object, adapter: Adapter | None) -> GatedP
 def _add_provider_evidence(
     evidence: GateEvidence, facts: DoctorFacts, cluster: Cluster, adapter: Adapter
 ) -> GateEvidence:
-    """Add what the Machines and the provider's Deployments show, and the policy that `export` would write."""
+    """Add what the Machines and the provider's Deployments show."""
     in_namespace = facts.list_objects(MACHINE, cluster.namespace)
     machines = [machine for machine in in_namespace if get_label(machine, CLUSTER_LABEL) == cluster.name]
-    evidence = replace(
+    return replace(
         evidence,
         annotation_keys_by_machine=collect_annotation_keys(machines),
         controllers=_find_controllers(facts, cluster, adapter),
     )
-    account = facts.site.gated_account_of(cluster, adapter)
-    if not account or not isinstance(adapter.gate, DeleteGate):
-        return evidence
-
-    # A gate on DELETE requests recognizes the provider by its ServiceAccount. Without a controller
-    # to compare that account with, at least check that it exists.
-    namespace, _, name = account.partition("/")
-    is_missing = not evidence.controllers and facts.get(SERVICE_ACCOUNT, namespace, name) is None
-    exported_policy = GatePolicy(accounts_by_hook={adapter.gate.hook: account})
-    return replace(evidence, policy=exported_policy, is_account_missing=is_missing)
 
 
 def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:

@@ -8,14 +8,10 @@ update of the cluster's Machines and MachineSets. The gate's sync waves all come
 manifests (-2 to 0).
 """
 
-from collections.abc import Iterator
-
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
 from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
-from workflows.manifests.admission.policy import GatedDelete
 from workflows.manifests.metadata import PART_OF_LABELS, SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, Site, strict
 
@@ -125,38 +121,15 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
 def _gate_policy(site: Site, namespace: str) -> Manifest:
     """Return the admission policy for all of a namespace's gated clusters."""
     clusters = list(filter(site.enforces, site.clusters_in(namespace)))
-    control_plane_kinds = {}
-    gated_deletes: list[GatedDelete] = []
-    exempt_pools = []
-    for cluster in clusters:
-        if kinds := [adapter.kind.name for adapter in site.adapters_of(cluster) if adapter.gate]:
-            control_plane_kinds[cluster.name] = tuple(dict.fromkeys(kinds))
-        gated_deletes += _gated_deletes(site, cluster)
-        exempt_pools += [f"{cluster.name}/{pool}" for pool in cluster.exempt.keys]
-
     spec = policy.policy_spec(
         run_namespace=site.argo.namespace,
         namespace=namespace,
         clusters=[cluster.name for cluster in clusters],
-        control_planes=control_plane_kinds,
-        deletes=gated_deletes,
-        exempt=exempt_pools,
+        exempt=[f"{cluster.name}/{pool}" for cluster in clusters for pool in cluster.exempt.keys],
         holds_scale_downs=_holds_scale_downs(site, namespace),
         core_user=site.cluster_api_user,
     )
     return _policy_manifest(policy_name(namespace), spec)
-
-
-def _gated_deletes(site: Site, cluster: Cluster) -> Iterator[GatedDelete]:
-    """Yield how to gate each provider that the cluster may have, and that begins a removal with a DELETE."""
-    for adapter, account in site.gated_accounts_of(cluster).items():
-        assert isinstance(adapter.gate, DeleteGate)
-        yield GatedDelete(
-            cluster_name=cluster.name,
-            service_account=account,
-            pre_terminate_annotation=adapter.gate.hook,
-            remediates_itself=adapter.remediates_itself,
-        )
 
 
 def _gate_binding(cluster: Cluster) -> Manifest:

@@ -3,8 +3,8 @@
 Most rules have the form `the request is of another kind || the gate is open || a permit allows it`. A string is only a
 rule's expression, and a dict is a whole validation. docs/design/safety.md describes the failure that each prevents.
 
-The variables say what a request does, when it is made, and what permits it. `policy` adds those that differ between
-clusters. The API server evaluates a variable when it is first used, and a variable can refer only to earlier ones.
+The variables say what a request does, when it is made, and what permits it. `control_planes` and `health_checks`
+add their own. The API server evaluates a variable when it is first used, and it can refer only to earlier ones.
 `guards.core.gate.machines.prediction` names the functions of Cluster API's controllers that make these writes.
 
 `params` is the cluster's RolloutPermit. `oldObject` and `object` are the written object before and after the request.
@@ -13,8 +13,14 @@ no local variables, so `[value].exists(name, ...)` serves to give a value a name
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
-from guards.shared.admission import GATE_CLOCK_PREFIX, GATE_LIVE_PREFIX, GATES_SPEC_MARKER, HELD_POOLS_ANNOTATION
-from guards.shared.naming import ETCD_LEAVING, permit_name
+from guards.shared.admission import (
+    GATE_CLOCK_PREFIX,
+    GATE_LIVE_PREFIX,
+    GATES_DELETE_MARKER,
+    GATES_SPEC_MARKER,
+    HELD_POOLS_ANNOTATION,
+)
+from guards.shared.naming import permit_name
 
 _DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _REVISION_ANNOTATION = "machinedeployment.clusters.x-k8s.io/revision"
@@ -28,11 +34,6 @@ def _unexpired_condition(entry: str) -> str:
     """Return a CEL expression that is true if `entry` has no expiry, or if the request is known to precede it."""
     return f"!has({entry}.expiresAt) || variables.clock.exists(now, now < timestamp({entry}.expiresAt))"
 
-
-CONTROL_PLANE_NEEDS_PERMIT = """\
-// A control-plane machine needs a permit to leave etcd or to start an in-place update.
-request.operation != 'UPDATE'
-|| !variables.startsUpdate && !variables.leavesEtcd || variables.open || size(variables.permits) > 0"""
 
 WORKER_NEEDS_PERMIT = """\
 // A worker permit allows one write: it names the MachineSet's generation and the lowest replica count.
@@ -71,11 +72,6 @@ request.kind.kind != '{ROLLOUT_PERMIT.name}' || oldObject.?status.?permits.orVal
 `old` is the stored permit, and `p` is the same grant in the new object: it has the same `uid` and `grantedAt`.
 """
 
-
-DELETE_NEEDS_PERMIT = """\
-// A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.
-request.operation != 'DELETE' || !variables.providerDeletes || variables.open || size(variables.permits) > 0"""
-
 # A run parses this rejection. It gives the version of the RolloutPermit that the policy sees, and the API server's time
 # if the probe sets `currentSetsExpireAt`.
 REJECT_PROBE = {
@@ -86,6 +82,7 @@ request.operation != 'UPDATE' || !object.?status.?probe.hasValue()""",
         f"'{GATE_LIVE_PREFIX}' + params.metadata.resourceVersion + '.{GATES_SPEC_MARKER}'"
         " + (has(object.status.currentSetsExpireAt) && size(variables.clock) > 0"
         f" ? '{GATE_CLOCK_PREFIX}' + string(variables.clock[0]) + '.' : '')"
+        f" + '{GATES_DELETE_MARKER}'"
     ),
     "reason": "Invalid",
 }
@@ -98,11 +95,6 @@ REQUEST = {
 // The object's owners, as KIND/NAME.
 (request.operation == 'CREATE' ? object : oldObject).metadata.?ownerReferences.orValue([])
   .map(o, o.kind + '/' + o.name)""",
-    "leavesEtcd": f"""\
-// The first write by which the Talos provider removes a control-plane machine.
-request.kind.kind == 'Machine'
-&& object.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') == 'true'
-&& oldObject.metadata.?annotations[?'{ETCD_LEAVING}'].orValue('') != 'true'""",
     "replicas": "object.spec.?replicas.orValue(0)",
     "desired": f"object.metadata.?annotations[?'{_DESIRED_REPLICAS_ANNOTATION}'].orValue('')",
     # The pattern keeps `int()` from failing on a malformed annotation. An int32 has at most 10 digits.
@@ -206,9 +198,3 @@ OR_SCALES_DOWN = """\
 || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
 """The clause that `protect: strict` appends to the variable `removesWorker`."""
-
-IS_BEING_REMEDIATED = """\
-// A MachineHealthCheck has handed the Machine to its owner. At v1beta1 the conditions are below status.v1beta2.
-['HealthCheckSucceeded', 'OwnerRemediated'].all(name,
-  oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))
-    .exists(c, c.type == name && c.status == 'False'))"""

@@ -46,7 +46,7 @@ CLAUSES = {
         "oldObject.?status.?v1beta2.?readyReplicas",
         "oldObject.?status.?readyReplicas",
     ),
-    "new set while pinned": ("&& (request.operation == 'CREATE'", "&& request.operation != 'CREATE' && (false"),
+    "new set while pinned": ("t' && (request.operation == 'CREATE'", "t' && request.operation != 'CREATE' && (false"),
     "new set while two deployments are pinned": (".all(name,", ".exists(name,"),
     "new revision while pinned": (f"!= oldObject.metadata.?annotations[?'{REVISION}'].orValue('')", "== 'never'"),
     "other change while pinned": ("!variables.becomesCurrent", "false"),
@@ -55,6 +55,9 @@ CLAUSES = {
     "new set of another deployment": ("!(('MachineDeployment/' + name) in variables.pools)", "false"),
     "pinned set is created again": ("params.status.currentSets[name] == object.metadata.name", "false"),
     "new set in an open deployment": ("becomesCurrent || variables.open", "becomesCurrent"),
+    "new machine that is leaving": ('!variables.leavesEtcd || variables.open"', 'true"'),
+    "kubeadm: by hand": ("request.userInfo.username.startsWith('system:serviceaccount:')", "true"),
+    "kubeadm: go-ahead": ("p.uid == request.?options.?preconditions.?uid.orValue('')", "true"),
     "new set without a deployment": ("(request.operation == 'CREATE' ? object : oldObject)", "oldObject"),
 }
 """For each test case name, the policy's CEL clause that decides the case, and replacement text that disables the

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 from tests.support.admission.case import (
     COMMUNITY,
+    LEAVING,
     TOUCH,
     Case,
     Create,
@@ -13,6 +14,7 @@ from tests.support.admission.case import (
     Patch,
     Status,
     Subject,
+    override,
     with_uid,
 )
 from tests.system.cluster.support.admission import Answer, Gate, gated, owned_by, path_of, until
@@ -33,7 +35,7 @@ STRICT = {
 
 @contextmanager
 def installed(management: Management, on: Installation) -> Iterator[Gate]:
-    provider = on.provider if on.names_provider else ""
+    provider = on.provider if on.named is None else on.named
     with gated(management, provider=provider, exempt=EXEMPT[on.exempt], **STRICT if on.holds else {}) as gate:
         yield gate
 
@@ -61,16 +63,18 @@ def _send(gate: Gate, case: Case, uid: str, version: str) -> Answer:
             return gate.attempt(target, body, version)
         case Status(fields):
             return gate.send("PATCH", gate.status_path, {"status": with_uid(fields, uid)}, dry_run="All")
-        case Delete(by_provider):
-            user = f"system:serviceaccount:{CORE_ACCOUNT if case.subject.is_worker else ACCOUNTS[case.on.provider]}"
+        case Delete(by_provider, account, names_uid):
+            usual = CORE_ACCOUNT if case.subject.is_worker else ACCOUNTS[case.on.provider]
+            user = f"system:serviceaccount:{account or usual}".replace("$RUNS", gate.namespace)
             headers = {"Impersonate-User": user, "Impersonate-Group": "system:masters"} if by_provider else {}
-            return gate.send("DELETE", gate.capi(target, version), {"dryRun": ["All"]}, header_params=headers)
+            options = {"dryRun": ["All"]} | ({"preconditions": {"uid": uid}} if names_uid else {})
+            return gate.send("DELETE", gate.capi(target, version), options, header_params=headers)
         case Create():
             body = _manifest(gate, case.subject) | {"apiVersion": f"cluster.x-k8s.io/{version}"}
             if version == "v1beta1":
-                reference = body["spec"]["template"]["spec"]["infrastructureRef"]
+                reference = body["spec"].get("template", body)["spec"]["infrastructureRef"]
                 reference["apiVersion"] = f"{reference.pop('apiGroup')}/v1beta2"
-            return gate.send("POST", gate.capi("machinesets", version), body, dry_run="All")
+            return gate.send("POST", gate.capi(target.partition("/")[0], version), body, dry_run="All")
 
 
 def _manifest(gate: Gate, subject: Subject) -> Object:
@@ -87,7 +91,7 @@ def _existing(gate: Gate, subject: Subject) -> Object:
     body = _manifest(gate, subject)
     if (found := gate.send("GET", path_of(body))).code == 200:
         return found.body
-    gate.set_status({})
+    gate.set_status(override(f"Cluster/{subject.cluster}") if LEAVING in subject.annotations else {})
     gate.apply(body)
     status: Object = dict(subject.counts)
     if "readyReplicas" in status:
