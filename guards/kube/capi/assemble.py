@@ -69,6 +69,7 @@ class _MachineContext:
     membership_by_member: Mapping[str, _Membership]  # of the control plane's Machines, by name
     membership_by_set: Mapping[str, _Membership]  # by the MachineSet's UID
     is_legacy_capi: bool
+    remediation_due: str  # the name of a control-plane Machine, or ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +128,7 @@ def assemble_snapshot(
         {name: _Membership(control_plane.name, why) for name, why in assessment.outdated.items() if control_plane},
         owners.membership_by_set,
         is_legacy_capi,
+        assessment.remediation_due,
     )
 
     names_and_labels = [(parsed.name, parsed.labels) for parsed in objects.machines] if objects.health_checks else []
@@ -160,6 +162,8 @@ def _build_machine(parsed: ParsedMachine, context: _MachineContext) -> Machine:
     copied_fields = {name: getattr(parsed, name) for name in _COPIED_FIELDS}
     # A stale status does not show whether the kubelet is reporting now.
     copied_fields["is_kubelet_unresponsive"] = parsed.is_kubelet_unresponsive and not health.is_status_stale
+    if parsed.is_control_plane:
+        copied_fields["is_remediation_due"] = parsed.name == context.remediation_due
     has_only_legacy_conditions = (
         reported_health is None and parsed.has_only_legacy_conditions and bool(parsed.node_name)
     )

@@ -1,6 +1,7 @@
-"""The simulated MachineHealthCheck controller, for workers. It marks an unhealthy Machine for its MachineSet.
+"""The simulated MachineHealthCheck controller. It marks an unhealthy Machine for its owner.
 
-Like the real one by default, it has no limit on the number of unhealthy Machines.
+Like the real one by default, it has no limit on the number of unhealthy Machines. Of the control planes, it checks only
+that of Sidero Labs' 0.6.
 
 Source: cluster-api v1.14, core/reconcilers/machinehealthcheck/machinehealthcheck_targets.go.
 """
@@ -19,7 +20,7 @@ _KIND = "MachineHealthCheck"
 def add_health_check(
     world: ClusterState, name: str, selector: Mapping[str, str], unhealthy_seconds: float, startup_seconds: float = 0
 ) -> None:
-    """Create a MachineHealthCheck for the workers with these labels."""
+    """Create a MachineHealthCheck for the Machines with these labels."""
     check = HealthCheckRecord(
         kind=_KIND,
         name=name,

@@ -62,6 +62,7 @@ class ControlPlaneState:
     is_converted: bool = False  # the object shows that the provider stores it at a newer API version
     external_etcd: bool = False
     rotates_before: timedelta = timedelta(0)  # how long before its certificates expire a machine is replaced, or 0
+    remediation_target: str = ""  # the Machine whose remediation the provider has recorded, if that needs a permit
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +129,7 @@ class Assessment:
     expendable: tuple[str, ...] | None = None  # the Machines that etcd can safely lose; None if not determined
     deletions: tuple[MachineDeletion, ...] = ()  # how far each Machine's deletion has come, and whether it is safe
     ungated: str = ""  # why the gate cannot hold this control plane's removals
+    remediation_due: str = ""  # the Machine that it is trying to remove for a MachineHealthCheck, which needs a permit
 
 
 @dataclass(frozen=True, kw_only=True)

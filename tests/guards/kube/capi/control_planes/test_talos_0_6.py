@@ -11,9 +11,11 @@ from guards.kube.capi.control_planes.talos_0_6 import TALOS_0_6
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters
 from guards.shared.values import Ready, Reference
-from guards.simulator import LAB, Simulation
+from guards.simulator import LAB, Simulation, etcd_faults, faults
+from guards.simulator.controllers.health_checks import add_health_check
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC)
+IN_PROGRESS = "controlplane.cluster.x-k8s.io/remediation-in-progress"
 
 
 def next_machine(*traits, marked=(), unmarked=()):
@@ -99,3 +101,63 @@ def test_up_to_date_conditions_name_the_outdated_machines_for_a_reader_without_t
     world.advance(5)
     outdated = [machine.name for machine in poll(world, reads_configs=False).machines if machine.outdated_reasons]
     assert outdated == ["homelab-cp-1", "homelab-cp-3"]
+
+
+def checked(**options):
+    world = Simulation(timings=LAB, provider_line="0.6", **options)
+    add_health_check(world, "cp", {"cluster.x-k8s.io/control-plane": ""}, 120)
+    return world
+
+
+def due(world):
+    return [machine.name for machine in poll(world).machines if machine.is_remediation_due]
+
+
+def test_without_the_gate_the_provider_replaces_a_dead_member():
+    world = checked()
+    faults.cut_power(world, "homelab-cp-2")
+    world.advance(900)
+    assert [member.machine.name for member in world.etcd.voters] == ["homelab-cp-1", "homelab-cp-3", "homelab-cp-4"]
+    assert IN_PROGRESS not in world.control_plane.annotations
+
+
+def test_a_held_remediation_is_due_at_every_poll_whatever_the_reason_of_its_condition():
+    world, reasons = checked(enforce=True), set()
+    faults.cut_power(world, "homelab-cp-2")
+    world.advance(120)
+    assert due(world) == []
+    world.advance(120)
+    for _ in range(80):
+        world.advance(1)
+        reasons.add(world.machine("homelab-cp-2").conditions["OwnerRemediated"].reason)
+        assert due(world) == ["homelab-cp-2"]
+    assert reasons == {"InternalError", "RemediationDeferred"}
+
+
+def test_a_marked_machine_is_not_due_if_the_provider_refuses_it():
+    world = checked(enforce=True)
+    faults.not_ready(world, "homelab-cp-2")
+    etcd_faults.stop_etcd(world, "homelab-cp-3")
+    world.advance(600)
+    assert world.machine("homelab-cp-2").conditions["OwnerRemediated"].reason == "CannotBeRemediated"
+    assert due(world) == []
+
+
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [
+        ('{"machine":"homelab-cp-2","timestamp":"2027-01-01T00:00:00Z","retryCount":0}', ["homelab-cp-2"]),
+        pytest.param('{"machine":"homelab-cp-1"}', [], id="a machine that is not marked"),
+        ("homelab-cp-2", []),
+        ('["homelab-cp-2"]', []),
+        ('{"machine":["homelab-cp-2"]}', []),
+        ("", []),
+    ],
+)
+def test_only_the_providers_record_of_a_marked_machine_counts(value, expected):
+    world = checked(enforce=True)
+    faults.cut_power(world, "homelab-cp-2")
+    world.advance(240)
+    world.control_plane.annotations[IN_PROGRESS] = value
+    world.touch(world.control_plane)
+    assert due(world) == expected
