@@ -4,29 +4,31 @@ Optional features are imported where they are built, so that a pod loads only th
 """
 
 import threading
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from guards.core.evidence import Credential, TalosAnswers, TalosTarget
 from guards.core.heartbeats import Heartbeats
 from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.kube.access import WORKFLOW
 from guards.kube.api.client import Client
 from guards.kube.ports import Clock
 from guards.output.journal import Journal
-from guards.parameters import SCOPES, Notify, Parameters, Scope
+from guards.parameters import SCOPES, Notify, Parameters
 from guards.probes.context import ProbeTools
 from guards.runner.notifier import SEND_TIMEOUT_SECONDS, Receiver, SecretUrl
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.files import may_exist
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, TALOSCTL_PATH, talosconfig_key
-from guards.shared.runs import RunKind
 from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_key
 from guards.steps import Environment
+from guards.steps.environment import may_ask_etcd
 from guards.subcommand_parameters import BackstopParameters
-from guards.talos.ports import TalosHosts, TalosMachines
+from guards.talos.ports import TalosHosts, TalosMachines, TalosReader
 
 if TYPE_CHECKING:
     from guards.checks.heartbeats import HeartbeatMonitor
@@ -58,8 +60,8 @@ def build_environment(
     if supervises and parameters.compares_workloads:
         workload_monitor = _workload_monitor(parameters, client, environment.tools, stop)
         environment = replace(environment, workloads=workload_monitor)
-    if parameters.kind is RunKind.REPLACE and subcommand in ("preflight", Scope.CONTROL_PLANE):
-        environment = replace(environment, etcd=_host_client(parameters, client, stop))
+    if may_ask_etcd(subcommand, parameters):
+        environment = replace(environment, etcd=_LazyTalosReader(partial(_host_client, parameters, client, stop)))
     return environment
 
 
@@ -151,6 +153,23 @@ def _workload_monitor(
     monitor = WorkloadMonitor(sessions, parameters, client, client.wake, survey_session_factory=long_sessions)
     monitor.start(stop)
     return monitor
+
+
+@dataclass
+class _LazyTalosReader:
+    """Loads the Talos client at its first use, which most runs never reach."""
+
+    build: Callable[[], TalosReader]
+
+    def credential(self) -> Credential:
+        return self._reader.credential()
+
+    def ask(self, targets: Iterable[TalosTarget]) -> TalosAnswers:
+        return self._reader.ask(targets)
+
+    @cached_property
+    def _reader(self) -> TalosReader:
+        return self.build()
 
 
 @dataclass

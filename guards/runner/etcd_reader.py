@@ -1,4 +1,4 @@
-"""Ask etcd's members through the Talos API, for a run that replaces a named control-plane machine."""
+"""Ask etcd's members through the Talos API, while `--replace` or a MachineHealthCheck wants one of them gone."""
 
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -10,20 +10,20 @@ from guards.core.poll import is_ready
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.kube.ports import Clock
 from guards.parameters import Parameters, Scope
-from guards.talos.ports import BadCredential, NoCredential, TalosMachines
+from guards.talos.ports import BadCredential, NoCredential, TalosReader
 
-_QUERY_INTERVAL = timedelta(seconds=10)  # at least, however often the cluster changes, except before a go-ahead
+_QUERY_INTERVAL = timedelta(seconds=10)  # at least, however often the cluster changes, except before a permit
 
 
 @dataclass
 class EtcdReader:
     """Adds the members' answers to each snapshot. Not thread-safe.
 
-    A query can take seconds, and a go-ahead needs a recent snapshot. So `ask` comes before the cluster is read, and
+    A query can take seconds, and a permit needs a recent snapshot. So `ask` comes before the cluster is read, and
     goes to the machines of the previous snapshot. Only the first query follows its snapshot.
     """
 
-    talos: TalosMachines
+    talos: TalosReader
     clock: Clock
     parameters: Parameters
     _targets: tuple[TalosTarget, ...] = ()
@@ -53,8 +53,12 @@ class EtcdReader:
         return replace(snapshot, etcd_answers=self._answers, talos_access_problem=self._find_access_problem())
 
     def _is_involved(self, snapshot: Snapshot) -> bool:
-        """Return whether the named machine is, or was until its replacement began, part of the control plane."""
-        names = {machine.name for machine in snapshot.machines_in_scope(Scope.CONTROL_PLANE)}
+        """Return whether the machine to go is part of the control plane. A named one counts until it is replaced."""
+        members = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+        if not self.parameters.replace_machine:
+            return any(machine.is_remediation_due and not machine.deleting_since for machine in members)
+
+        names = {machine.name for machine in members}
         for record in snapshot.gate.records.replacements if snapshot.gate else ():
             if record.scope is Scope.CONTROL_PLANE:
                 names |= {record.name, record.removed_machine_name}

@@ -8,10 +8,13 @@ from guards.core.readings import CheckReading
 from guards.core.workloads import WorkloadSource
 from guards.kube.ports import Clock, ManagementCluster
 from guards.output.journal import Journal
+from guards.parameters import SCOPES, Parameters, Scope
 from guards.probes.context import ProbeTools
 from guards.runner.notifier import Receiver
+from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.check_specs import Check
-from guards.talos.ports import TalosMachines
+from guards.shared.runs import RunKind
+from guards.talos.ports import TalosMachines, TalosReader
 
 
 @dataclass(frozen=True)
@@ -40,5 +43,12 @@ class Environment:
     """A non-blocking function that returns the latest Node Leases, or None if the cluster is not connected."""
     workloads: WorkloadSource | None = None
     """The reader for `preconditions.workloads`. Without one, that precondition never passes."""
-    etcd: TalosMachines | None = None
-    """The Talos API client that `submit --replace` needs to ask etcd. It never reboots a machine."""
+    etcd: TalosReader | None = None
+    """Asks etcd's members before `submit --replace` or a MachineHealthCheck takes a control-plane machine."""
+
+
+def may_ask_etcd(step: str, parameters: Parameters) -> bool:
+    """Return whether this step gets `Environment.etcd`. The template decides whether its pod has the credential."""
+    if parameters.kind is RunKind.REPLACE:
+        return step in ("preflight", Scope.CONTROL_PLANE)
+    return step in (*SCOPES, WAIT_STEP)

@@ -44,7 +44,6 @@ from guards.runner.poller import Poller
 from guards.runner.revocation import grants_permits, try_revoke
 from guards.runner.session import LeaseSession
 from guards.shared.messages.remedies import safe_remedy
-from guards.shared.runs import RunKind
 from guards.steps.environment import Environment
 
 UNLISTED_CLUSTER_MESSAGE = (
@@ -77,7 +76,7 @@ def new_poller(environment: Environment, parameters: Parameters) -> Poller:
     )
     if probes:
         poller.prober = Prober(environment.cluster, parameters, probes, environment.tools)
-    if parameters.kind is RunKind.REPLACE and environment.etcd:
+    if environment.etcd:
         from guards.runner.etcd_reader import EtcdReader
 
         poller.etcd_reader = EtcdReader(environment.etcd, environment.clock, parameters)

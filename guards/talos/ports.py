@@ -17,7 +17,7 @@ class TalosError(Exception):
 
 
 class NoCredential(TalosError):
-    """There is no talosconfig for this cluster, so remediation is disabled."""
+    """There is no talosconfig for this cluster."""
 
 
 class BadCredential(TalosError):
@@ -55,8 +55,8 @@ class Channel(Protocol):
     def close(self) -> None: ...
 
 
-class TalosMachines(Protocol):
-    """The Talos API of all machines in one cluster. The credential is reread for every call."""
+class TalosReader(Protocol):
+    """The queries to all machines of one cluster. The credential is reread for every call."""
 
     def credential(self) -> Credential:
         """Return the client certificate's roles and expiry. Raises NoCredential or BadCredential."""
@@ -68,6 +68,10 @@ class TalosMachines(Protocol):
         An unresponsive machine is a result, not an exception.
         """
         ...
+
+
+class TalosMachines(TalosReader, Protocol):
+    """The Talos API of all machines in one cluster."""
 
     def connect(self, machine: TalosAnswer) -> Channel:
         """Connect to the machine that gave this answer.

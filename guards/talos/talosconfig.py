@@ -38,9 +38,7 @@ def load_talosconfig(path: Path, now: datetime) -> TalosLogin:
     try:
         content = path.read_bytes()
     except FileNotFoundError as error:
-        raise NoCredential(
-            f"{path}: no such file, expected a talosconfig: remediation is disabled. Next: {_renewal_advice(path)}"
-        ) from error
+        raise NoCredential(f"{path}: no such file, expected a talosconfig. Next: {_renewal_advice(path)}") from error
     except OSError as error:
         raise _credential_error(path, f"not readable ({error.strerror})", "a talosconfig") from error
     return validate_talosconfig(path, content, now)

@@ -24,10 +24,14 @@ RUN = {"workflowNamespace": "argo", "workflowName": "run", "workflowUid": "uid"}
         ("preflight", "cp-2", True),
         ("control-plane", "cp-2", True),
         ("workers", "w-2", False),
-        ("control-plane", "", False),
+        ("preflight", "", False),
+        ("control-plane", "", True),
+        ("workers", "", True),
+        ("wait", "", True),
+        ("report", "", False),
     ],
 )
-def test_only_a_run_that_replaces_a_named_machine_can_ask_etcd(step, machine, asks_etcd):
+def test_only_the_steps_that_decide_on_a_control_plane_machine_can_ask_etcd(step, machine, asks_etcd):
     parameters = Parameters.model_validate({"clusterName": "homelab", "replaceMachine": machine})
     environment = build_environment(step, parameters, Mock(), Journal(), threading.Event())
     assert (environment.etcd is not None) is asks_etcd

@@ -44,6 +44,7 @@ from guards.shared.messages import sentences
 from guards.simulator.stored import StoredObject
 from guards.simulator.talos import SimulatedTalos
 from guards.steps import Environment, run_step
+from guards.steps.environment import may_ask_etcd
 from workflows.rehearse.pods import OutputJournal, TranscriptJournal, start_check_monitor, start_workload_monitor
 from workflows.rehearse.rehearsal import Line
 from workflows.rehearse.rounds import Process, SimulatedRounds, node_parameters
@@ -170,7 +171,7 @@ class SimulatedWorkflow(SimulatedRounds):
         environment = Environment(
             self.cluster, self.cluster, self._journal, self._talos, readings=checks.readings, workloads=workloads
         )
-        if step_name in ("preflight", "control-plane"):
+        if may_ask_etcd(step_name, self.parameters):
             environment = replace(environment, etcd=SimulatedTalos(self.cluster))
         result = run_step(step_name, environment, self.parameters)
 

@@ -62,7 +62,7 @@ def test_missing_talosconfig_raises_no_credential_and_disables_remediation(tmp_p
     file = tmp_path / "default.homelab"
     with pytest.raises(NoCredential) as caught:
         load_talosconfig(file, BEGIN)
-    expected = f"{file}: no such file, expected a talosconfig: remediation is disabled. "
+    expected = f"{file}: no such file, expected a talosconfig. "
     assert str(caught.value) == expected + NEXT.format(folder=tmp_path)
 
 

@@ -14,6 +14,7 @@ from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.steps import Environment, run_step
+from guards.steps.environment import may_ask_etcd
 from tests.support.driver import retried, run_in_order
 from tests.support.rollouts.judge import Judge
 from tests.support.simulator import permit_edits
@@ -235,7 +236,7 @@ class Run:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
             tools = cluster.tools_of_a_new_pod()
             world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, tools, beats)
-            if verb in ("preflight", "control-plane"):
+            if may_ask_etcd(verb, self.parameters):
                 world = replace(world, etcd=cluster.talos)
             result = self.run_pod(verb, replace(world, workloads=cluster.workloads_of_a_new_pod(self.parameters)))
         finally:

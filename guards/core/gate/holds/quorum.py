@@ -33,9 +33,9 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
 
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
-    # that all the others are healthy. Before a person's delete, Talos machines must say so themselves.
+    # that all the others are healthy. Talos machines must say so themselves.
     is_expendable = target.name in (pool.etcd_safe_to_remove_names or ())
-    if target.name == poll.parameters.replace_machine and runs_talos(pool):
+    if _needs_answers(request):
         objections = list(objections_of_members(poll, target))
         yield from objections
         is_expendable = not objections
@@ -52,3 +52,17 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
 
     if permit := find_other_member_permit(poll, removal.permit):
         yield Finding("quorum", f"the permit for {permit} may still be used")
+
+
+def _needs_answers(request: PermitRequest) -> bool:
+    """Return whether the permit depends on what the other members say.
+
+    A rollout asks them about an outdated machine that the provider tries to remediate. If it cannot, that machine goes
+    like any other: only while the provider reports etcd as healthy.
+    """
+    poll = request.poll
+    (target,) = request.removal.machines
+    if target.name == poll.parameters.replace_machine:
+        return runs_talos(request.pool)
+    can_ask = poll.snapshot.etcd_answers is not None and not poll.snapshot.talos_access_problem
+    return can_ask and target.is_remediation_due and bool(target.outdated_reasons)

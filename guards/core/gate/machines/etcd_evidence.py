@@ -1,8 +1,11 @@
-"""What etcd itself says about a control-plane machine that a person deletes with `submit --replace`.
+"""What etcd itself says about a control-plane machine that `submit --replace` or a MachineHealthCheck takes.
 
 A Talos provider checks etcd just before a removal of its own. Nothing does that for a person's DELETE, and the health
 that the provider last reported can be hours old. So such a run asks the members. KubeadmControlPlane needs none of
 this: its hook keeps a deleted machine running until etcd has accepted the removal of the member.
+
+A run also asks while Sidero Labs' 0.6 tries to remediate a machine. That provider reports only the health of etcd as a
+whole, which a dead member spoils, and is content with a bare quorum among the others.
 """
 
 from collections.abc import Iterator

@@ -9,7 +9,7 @@ Like 0.5, it sets `etcd-leaving` before it removes an etcd member, so the same g
 - It removes a machine that a MachineHealthCheck has marked, by the same gated write.
 
 The marked Machine's condition does not show such an attempt: its reason is `RemediationDeferred`, as for any other
-delay. But the provider names the Machine in an annotation of the control plane, once its own checks of etcd have passed.
+delay. But the provider names the Machine in an annotation of the control plane, once its checks of etcd have passed.
 If the gate rejects the write, it repeats those checks after a minute, and renews or removes the annotation.
 
 Source: controllers/{scale,controlplane,remediation,taloscontrolplane_controller}.go of that provider, v0.6.0.
@@ -43,17 +43,19 @@ class Talos06Adapter(TalosAdapter):
         )
         domains = control_plane.failure_domains or control_plane.all_failure_domains
         order = predict_removal_order(control_plane.machines, outdated, domains, unhealthy_first)
-        # The annotation outlasts the machine's recovery by up to a minute.
+        # The annotation outlasts the machine's recovery by up to a minute. While it is there, no other machine goes.
         marked_names = {machine.name for machine in control_plane.machines if machine.is_marked_for_remediation}
         target = control_plane.state.remediation_target
-        return replace(assessment, removal_order=tuple(order), remediation_due=target if target in marked_names else "")
+        due = target if target in marked_names else ""
+        due_first = sorted(order, key=lambda name: name != due)
+        return replace(assessment, removal_order=tuple(due_first), remediation_due=due)
 
     def why_reconcile_may_end_early(self, template: Object | None, cluster_uid: str) -> str:
         return super().why_reconcile_may_end_early(template, cluster_uid) if template else ""
 
 
 def _read_remediation_target(control_plane: Object) -> str:
-    """Return the name of the Machine in the provider's record, or "". The provider rewrites or drops any other value."""
+    """Return the Machine that the provider's record names, or "". The provider rewrites or drops any other value."""
     try:
         record = json.loads(get_annotation(control_plane, _REMEDIATION_IN_PROGRESS) or "{}")
     except ValueError:

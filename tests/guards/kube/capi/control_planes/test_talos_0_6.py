@@ -134,6 +134,14 @@ def test_a_held_remediation_is_due_at_every_poll_whatever_the_reason_of_its_cond
     assert reasons == {"InternalError", "RemediationDeferred"}
 
 
+def test_a_due_machine_goes_before_one_that_is_annotated_for_deletion():
+    world = checked(enforce=True)
+    faults.annotate_machine(world, "homelab-cp-3", "cluster.x-k8s.io/delete-machine")
+    faults.cut_power(world, "homelab-cp-2")
+    world.advance(240)
+    assert poll(world).pools[0].removal_order == ("homelab-cp-2", "homelab-cp-3", "homelab-cp-1")
+
+
 def test_a_marked_machine_is_not_due_if_the_provider_refuses_it():
     world = checked(enforce=True)
     faults.not_ready(world, "homelab-cp-2")
