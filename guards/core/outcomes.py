@@ -64,6 +64,14 @@ class PreconditionOutcome:
 
 
 @dataclass(frozen=True, slots=True)
+class UnprovenCopy:
+    """Why some data on a dead worker is not known to have another copy. Unlike an outcome, it cannot be waived."""
+
+    text: str
+    remedies: tuple[Remedy, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
 class ProbeResults:
     """The latest results of the probes that test a rollout's preconditions."""
 
@@ -76,3 +84,8 @@ class ProbeResults:
     """
     installations: Mapping[str, TalosInstallation] = field(default_factory=dict)
     """The Talos installation on each outdated Machine's host, by Machine name. Read only with `hosts.rebootFreed`."""
+    unproven_copies: Mapping[str, tuple[UnprovenCopy, ...]] = field(default_factory=dict)
+    """What the `storage` entries could not prove about each dead worker, by Machine UID.
+
+    A worker with none has its proof, and a missing one was not examined.
+    """

@@ -9,4 +9,5 @@ enabled probe for its pools. Start with `prober`, which decides when to evaluate
   of `guards.judge`, and `successors` applies them. `bare_metal` checks that it will get a host.
 - `disruption_budgets`, `local_volumes` and `last_copies` read the workload cluster, through `workload_reads`.
 - `freed_data` counts the copies again before a freed host is rebooted to be wiped.
+- `dead_workers` seeks the proof that the volumes on a dead worker have other copies.
 """

@@ -84,6 +84,11 @@ class StorageEntry:
         suffix = f"-{digest[:_DIGEST_CHARS]}"
         return name[: _MAX_NAME_CHARS - len(suffix)] + suffix
 
+    @property
+    def check_prefix(self) -> str:
+        """What the names of the entry's checks begin with. A user's check cannot have a slash, so none does."""
+        return f"{self.name}/"
+
 
 _ENTRIES = TypeAdapter(tuple[StorageEntry, ...], config={"defer_build": True})
 

@@ -1,17 +1,23 @@
 """The types in which every storage system reports where its data is, and the functions that ask a system.
 
 `copies_of` is called before a permit, to learn which Nodes must not be removed. `find_wipe_losses` is called later,
-before a host whose Machine is gone is rebooted to be wiped.
+before a host whose Machine is gone is rebooted to be wiped. `find_unproven_copies` is called for a dead worker.
 """
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from importlib import import_module
 
 from guards.kube.api.client import Client
 from guards.shared.messages.remedies import Remedy
 from guards.shared.messages.rules import RuleId
 from guards.shared.storage import StorageEntry
+
+TIME_TO_NOTICE = timedelta(minutes=1)
+"""How long after a Node has ceased to be Ready a status may still describe the time before its failure.
+
+Longhorn reads each disk every 30 s, and Ceph reports a placement group as unavailable only after 60 s.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,3 +93,28 @@ class HostWipe:
 def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> list[NodeHold]:
     """Return the data whose last good copy may be on the host. Raises KubeError."""
     return list(import_module(f"guards.storage.{entry.kind}.freed").find_wipe_losses(wipe, entry, reader))
+
+
+@dataclass(frozen=True, slots=True)
+class DeadNode:
+    """A worker's Node that is not Ready."""
+
+    name: str
+    down_for: timedelta
+    """A duration, because the management cluster that has seen the failure has a clock of its own."""
+
+    def is_noticed(self, evidence_age: timedelta = timedelta(0)) -> bool:
+        """Return whether evidence of this age is recent enough to reflect the failure."""
+        return self.down_for - max(evidence_age, timedelta(0)) >= TIME_TO_NOTICE
+
+    def as_wipe(self, now: datetime) -> HostWipe:
+        """Return the wipe of this Node alone, as if its removal had begun with the failure."""
+        return HostWipe(self.name, frozenset({self.name}), now - self.down_for - TIME_TO_NOTICE)
+
+
+def find_unproven_copies(dead: DeadNode, entry: StorageEntry, reader: Client) -> list[NodeHold]:
+    """Return the data on the Node of which no evidence since the failure shows another good copy. Raises KubeError.
+
+    The result does not depend on the entry's `disks`, because a dead host may never return its disks.
+    """
+    return list(import_module(f"guards.storage.{entry.kind}.dead").find_unproven_copies(dead, entry, reader))

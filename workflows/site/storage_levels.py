@@ -46,8 +46,8 @@ def require_disjoint_storage(site: SiteKeys) -> None:
 
 
 def storage_entry_checks(entry: StorageEntry) -> tuple[Check, ...]:
-    """Return an entry's checks, named ENTRY/CHECK. A user's check cannot have a slash, so the names never clash."""
-    return tuple(replace(check, name=f"{entry.name}/{check.name}") for check in load_storage_profile(entry).checks)
+    """Return an entry's checks, named ENTRY/CHECK."""
+    return tuple(replace(check, name=entry.check_prefix + check.name) for check in load_storage_profile(entry).checks)
 
 
 def storage_checks(site: SiteKeys, cluster: Cluster) -> tuple[Check, ...]:

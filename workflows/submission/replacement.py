@@ -108,6 +108,6 @@ def _describe(poll: Poll, machine: Machine) -> tuple[str, ...]:
         if not is_available(machine) and (records := replacements_in_the_way(poll, machine)):
             lines.append(f"If it stays down, it goes although {records[0]} is open, and even if checks fail.")
         elif not is_available(machine):
-            lines.append("If it stays down, it goes even if checks with skipForRepair fail.")
+            lines.append("If it stays down, it goes even if checks with skipForRepair, or those of its storage, fail.")
     lines.append("This command deletes it once the run's checks and hooks have passed, so keep it running until then.")
     return tuple(lines)

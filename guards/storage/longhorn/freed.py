@@ -12,11 +12,15 @@ from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.longhorn import copies
 from guards.storage.longhorn.reading import read_state
+from guards.storage.longhorn.state import LonghornState
 
 
 def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+    return find_losses(wipe, read_state(reader, entry.namespace))
+
+
+def find_losses(wipe: HostWipe, state: LonghornState) -> Iterator[NodeHold]:
     """Yield each volume that has no healthy replica on a remaining Node, and may have data on the host."""
-    state = read_state(reader, entry.namespace)
     had_disks = wipe.node_name in state.nodes and bool(state.nodes[wipe.node_name].disks)
 
     for volume, replicas in copies.volumes_with_replicas(state):

@@ -14,7 +14,6 @@ from typing import NamedTuple
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import ANY_LABELS
 from guards.kube.api.client import Client
-from guards.kube.fields import get_time
 from guards.kube.ports import Object
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.storage import StorageEntry
@@ -28,6 +27,7 @@ from guards.storage.rook.objects import (
     MONITOR_SELECTOR,
     OSD_SELECTOR,
     CephDaemon,
+    CephHealth,
     OsdDeployment,
     ceph_command,
     parse_health,
@@ -84,12 +84,12 @@ def _check_osds(wipe: HostWipe, namespace: str, reader: Client) -> Iterator[_Wip
                 name = pool_owner["metadata"]["name"]
                 yield _WipeRisk(name, f"{kind.name} {namespace}/{name} may have no complete copy without {osd_names}")
 
-    clusters = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, dict)
+    clusters = reader.list(CEPH_CLUSTER, namespace, ANY_LABELS, parse_health)
     if not clusters:
         yield _WipeRisk("rook-ceph-osd", f"no CephCluster in {namespace} reports the health of its OSDs")
     for cluster in clusters:
         if cause := _describe_health_risk(cluster, reader.now()):
-            yield _WipeRisk(parse_health(cluster).ceph_cluster_name, f"Ceph in {namespace} {cause}")
+            yield _WipeRisk(cluster.ceph_cluster_name, f"Ceph in {namespace} {cause}")
 
 
 def _is_running(osd: OsdDeployment, pod: CephDaemon | None) -> bool:
@@ -119,13 +119,12 @@ def _survives_without(pool_spec: Object, missing_osds: Sequence[OsdDeployment]) 
     return len(lost_domains) <= spare_copies
 
 
-def _describe_health_risk(cluster: Object, now: datetime) -> str:
+def _describe_health_risk(health: CephHealth, now: datetime) -> str:
     """Return why the CephCluster's health forbids the wipe, or "" if it does not.
 
     Unlike Rook's other objects, the health covers pools that were made by hand, and a failed disk under a running OSD.
     """
-    checked_at = get_time(cluster, "status", "ceph", "lastChecked")
-    if checked_at is None or now - checked_at >= timedelta(seconds=MAX_STATUS_AGE_SECONDS):
+    if health.checked_at is None or now - health.checked_at >= timedelta(seconds=MAX_STATUS_AGE_SECONDS):
         return "has no current status, so Rook's operator may be down"
-    codes = [code for code in parse_health(cluster).messages_by_code if code in _ALARMING_CODES]
+    codes = [code for code in health.messages_by_code if code in _ALARMING_CODES]
     return f"reports {', '.join(codes)}" if codes else ""

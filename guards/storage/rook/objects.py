@@ -6,9 +6,10 @@ into the CephCluster. A *CRUSH host* is Ceph's name for the group of OSDs on one
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
 
 from guards.kube.access import Kind
-from guards.kube.fields import get_bool, get_dict, get_label, get_list, get_str, get_str_list
+from guards.kube.fields import get_bool, get_dict, get_label, get_list, get_str, get_str_list, get_time
 from guards.kube.ports import Object
 from guards.storage.volumes import is_ready
 
@@ -111,6 +112,7 @@ class CephHealth:
     ceph_cluster_name: str
     status: str  # `HEALTH_OK`, `HEALTH_WARN` or `HEALTH_ERR`
     messages_by_code: Mapping[str, str]  # the message of each health code, muted or not
+    checked_at: datetime | None = None
 
 
 def parse_health(cluster: Object) -> CephHealth:
@@ -118,7 +120,8 @@ def parse_health(cluster: Object) -> CephHealth:
     codes = {code: get_str(details, code, "message") for code in sorted(details)}
     name = get_str(cluster, "metadata", "name")
     status = get_str(cluster, "status", "ceph", "health")
-    return CephHealth(ceph_cluster_name=name, status=status, messages_by_code=codes)
+    checked_at = get_time(cluster, "status", "ceph", "lastChecked")
+    return CephHealth(ceph_cluster_name=name, status=status, messages_by_code=codes, checked_at=checked_at)
 
 
 def parse_storage_nodes(cluster: Object) -> frozenset[str] | None:

@@ -1,10 +1,10 @@
-"""Ask a storage system what the wipe of a freed host would cost."""
+"""Ask a storage system what the wipe of a freed host, or of a dead worker, would cost."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import HostWipe, find_wipe_losses
+from guards.storage.copies import DeadNode, HostWipe, find_unproven_copies, find_wipe_losses
 
 DEPARTED_AT = datetime(2026, 6, 1, tzinfo=UTC)
 
@@ -15,3 +15,9 @@ def lost(entry: StorageEntry, reader: Client, node: str, *also_leaving: str) -> 
         copy.waiver_name
         for copy in find_wipe_losses(HostWipe(node, frozenset({node, *also_leaving}), DEPARTED_AT), entry, reader)
     ]
+
+
+def unproven(entry: StorageEntry, reader: Client, node: str, down_seconds: int = 600) -> list[str]:
+    """Return the names of what is not proven to have another copy, while the Node is dead."""
+    holds = find_unproven_copies(DeadNode(node, timedelta(seconds=down_seconds)), entry, reader)
+    return sorted({hold.waiver_name for hold in holds})

@@ -3,7 +3,7 @@
 A check such as "Ceph is healthy" must pass for its `stableFor` period, counted from the cluster's last disturbance. The
 gate asks through `health_check_waits`. The remediation of stuck machines calls `check_waits_for_machines` directly.
 
-A check may fail because of the very machine that is to be removed, and waiting would then never end. So there are two
+A check may fail because of the very machine that is to be removed, and waiting would then never end. So there are three
 exceptions:
 
 - In a *retry*, the operator has named a successor that is to be replaced again. The failing checks of its pool are
@@ -11,16 +11,19 @@ exceptions:
   but only beside another open replacement, for which no check could pass without that worker.
 - A machine is *broken* if its Node has been down for `repairAfter`. It may skip a failing check that has
   `skipForRepair`, unless `reasons_not_to_skip` objects or another replacement is under way.
+- The failing checks of the `storage` entries are deferred to the successor of a broken worker, if nothing else is down
+  or being replaced. `dead_workers` holds that worker instead, until its data is known to exist elsewhere.
 """
 
 from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 
+from guards.core.gate.conditions.dead_workers import copy_proof_waits, needs_proof
 from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.health import never_had_a_node
 from guards.core.gate.machines.named import is_given_up, is_vouched_for
-from guards.core.gate.machines.removals import Loss, Removal, is_named_retry
+from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.gate.machines.roster import is_in_service, pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
@@ -63,6 +66,7 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
         if cycle:
             yield Wait("cycle", cycle, key=removal.key, remedies=upgrade_cycle_remedies(poll, removal), urgent=True)
     yield from sorted(waits, key=lambda wait: not is_failing_check(wait))
+    yield from copy_proof_waits(poll, pool, removal)
 
 
 def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
@@ -71,7 +75,18 @@ def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
         return list(poll.parameters.checks)
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
-    return []
+    candidates = removal_candidates(poll, pool, removal)
+    return checks_replaced_by_proof(poll, candidates[0]) if len(candidates) == 1 else []
+
+
+def checks_replaced_by_proof(poll: Poll, machine: Machine) -> list[Check]:
+    """Return the checks of the `storage` entries, if this broken worker is all that their storage lacks."""
+    if not needs_proof(poll, machine) or any(describe_other_outages(poll, machine)):
+        return []
+    if any(record.removal_started_at for record in other_replacements(poll, [machine])):
+        return []
+    prefixes = tuple(entry.check_prefix for entry in poll.parameters.storage)
+    return [check for check in poll.parameters.checks if check.name.startswith(prefixes)]
 
 
 def _removes_checked_successor(poll: Poll, removal: Removal) -> bool:

@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.gate.conditions.dead_workers import needs_proof, unproven_copies
 from guards.core.gate.conditions.named_machine import replace_refusals, replacements_in_the_way
-from guards.core.gate.conditions.removal_checks import reasons_not_to_skip
+from guards.core.gate.conditions.removal_checks import checks_replaced_by_proof, reasons_not_to_skip
 from guards.core.gate.machines.etcd_evidence import runs_talos
 from guards.core.gate.machines.named import named_pool, note_named_machine
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
@@ -45,6 +46,7 @@ def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     """Return the poll of a `--replace` run that would get its go-ahead, with `--machine` only if it needs that.
 
     A failing check holds the machine, unless that word lets it skip the check or pass another open replacement.
+    The word also stands in for a proof of other copies that the `storage` entries are known to lack.
     """
     with_word = (machine.name,)
     word_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=with_word)
@@ -52,7 +54,9 @@ def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     is_held = any(any(reasons_not_to_skip(word_poll, check, machine)) for check in failing_checks)
     if is_held and not replacements_in_the_way(poll, machine):
         return None
-    for vouched_for in (with_word,) if failing_checks else ((), with_word):
+    was_examined = machine.uid in poll.snapshot.probe_results.unproven_copies
+    lacks_proof = was_examined and needs_proof(poll, machine) and unproven_copies(poll, machine)
+    for vouched_for in (with_word,) if failing_checks or lacks_proof else ((), with_word):
         run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
         run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
         pool = named_pool(run_poll)
@@ -74,5 +78,6 @@ def _must_ask_etcd(run_poll: Poll, machine: Machine) -> bool:
 
 def _failing_checks(poll: Poll, machine: Machine) -> list[Check]:
     checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
-    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
+    replaced = checks_replaced_by_proof(poll, machine)
+    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks if check not in replaced}
     return [check for check, wait in waits.items() if wait and is_failing_check(wait)]

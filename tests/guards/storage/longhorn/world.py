@@ -113,6 +113,18 @@ class World:
         self.reconcile()
         return media
 
+    def cut_power(self, name: str) -> None:
+        """Make a Node and its manager unready. Longhorn's own objects stay as they are until `notice`."""
+        for kind in (core.NODE, core.POD):
+            self.objects[kind][name]["status"]["conditions"] = ready("NodeStatusUnknown")
+
+    def notice(self, name: str) -> None:
+        """The managers on the other Nodes record that this one is down. Its disks keep their conditions."""
+        self.nodes[name]["status"]["conditions"] = ready("KubernetesNodeNotReady")
+        for each in self.replicas.values():
+            if each["spec"]["nodeID"] == name and each["status"]["currentState"] == "running":
+                each["status"]["currentState"] = "unknown"
+
     def replace(self, successor: str = "w1", keep: Iterable[str] = (), default_disk: bool = True) -> StorageRecord:
         """Record `w1`, replace its machine, and return the record. The disks at the paths `keep` survive."""
         record: StorageRecord = json.loads(json.dumps(steps.record(self.call())))

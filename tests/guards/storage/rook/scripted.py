@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
 
@@ -107,6 +107,9 @@ class Scripted:
 
     def now(self) -> datetime:
         return datetime(2026, 6, 1, tzinfo=UTC)
+
+    def server_ahead(self) -> timedelta:
+        return timedelta(0)
 
     def get_raw(self, path: str) -> bytes:
         _require(self.rights.write_access_rules, "get", "", "pods/log", NAMESPACE)

@@ -1,0 +1,165 @@
+"""A dead worker goes although its storage is unhealthy, if that proves other copies. LINSTOR stands for all systems."""
+
+import pytest
+
+from guards.shared.check_specs import Check
+from guards.simulator import faults
+from tests.rollouts.preconditions.test_linstor import ENTRY, OnLinstor, api  # noqa: F401 - a fixture
+from tests.support.hooks.argo import AFTER, BEFORE
+from tests.support.rollouts.lab import HOUR, REPAIR
+from tests.support.rollouts.replacing import replace_machine
+from tests.support.storage.linstor_api import WIPED, LinstorApi
+from workflows.site.storage_levels import storage_entry_checks
+
+pytestmark = pytest.mark.thorough
+
+WORD = "--replace w-2 --machine w-2"
+
+
+@pytest.fixture
+def lab(api: LinstorApi) -> OnLinstor:  # noqa: F811
+    """Four workers, of which w-2 has copies of data-1 and data-2. As with Rook, no check has `skipForRepair`."""
+    lab = OnLinstor(api)
+    checks = (Check(check.name, check.stable_seconds, check.source) for check in storage_entry_checks(WIPED))
+    lab.checks = dict.fromkeys(checks, lab._is_healthy)
+    return lab
+
+
+def kill(lab: OnLinstor, *names: str, seconds: float = REPAIR + 60) -> None:
+    for name in names:
+        faults.not_ready(lab, name)
+        if name in lab.linstor.nodes:
+            lab.linstor.fail(name)
+    lab.advance(seconds)
+
+
+def replace(lab: OnLinstor, name: str = "w-2", **parameters: str):
+    return replace_machine(lab, name, 2 * HOUR, **ENTRY | parameters)
+
+
+def test_proven_worker_goes_without_the_word_and_its_successor_must_pass_the_check(lab):
+    kill(lab, "w-2")
+    assert not lab._is_healthy()
+    run = replace(lab)
+    assert (run.exit, lab.removed, lab.urgent) == (0, ["w-2"], []), run.sentence
+    assert (lab._is_healthy(), lab.fewest_copies) == (True, 1)
+    assert [call.machine for phase in (BEFORE, AFTER) for call in lab.called(phase)] == ["w-2", "w-2"]
+
+
+def test_replacement_stays_open_while_the_check_fails(lab):
+    kill(lab, "w-2")
+    lab.linstor.sync = lambda: None
+    assert (replace(lab, workersTimeout="1h").exit != 0, lab.removed, len(lab.records)) == (True, ["w-2"], 1)
+
+
+@pytest.mark.parametrize("repair", ["true", "false"])
+def test_outdated_worker_goes_by_the_same_rule(lab, repair):
+    lab.change_pool_spec("w", config="v2")
+    kill(lab, "w-2")
+    lab.roll(HOUR / 2, repair=repair)
+    assert lab.removed[:1] == ["w-2"]
+
+
+def test_stale_status_holds_the_worker_until_the_printed_command_is_run(lab):
+    faults.cut_power(lab, "w-2")  # LINSTOR does not notice, so its check passes
+    lab.advance(REPAIR + 60)
+    held = replace(lab)
+    held.refused("last-copy")
+    assert (lab.grants, "apps/data-1" in held.sentence, WORD in held.sentence) == ([], True, True)
+    assert (replace(lab, repairMachines="w-2").exit, lab.removed) == (0, ["w-2"])
+
+
+def test_ordinary_run_pages_and_advises_a_stop_before_the_word(lab):
+    lab.change_pool_spec("w", config="v2")
+    faults.not_ready(lab, "w-2")
+    lab.advance(REPAIR + 60)
+    lab.roll(900)
+    (page,) = (page.text for page in lab.urgent if "[last-copy]" in page.text)
+    assert (lab.grants, page.index("capi-rollout stop") < page.index(WORD)) == ([], True)
+
+
+def test_waiver_is_no_proof(lab):
+    lab.linstor.volume("single", "w-2")
+    kill(lab, "w-2")
+    held = replace(lab, waive="last-copy,storage-setup")
+    held.refused("last-copy")
+    assert (lab.grants, "apps/single" in held.sentence, WORD in held.sentence) == ([], True, True)
+    replace(lab, waive="last-copy,storage-setup", repairMachines="w-2", workersTimeout="30m")
+    assert lab.removed == ["w-2"]
+
+
+def test_word_does_not_wipe_a_known_last_copy(lab):
+    lab.linstor.volume("single", "w-2")
+    kill(lab, "w-2")
+    held = replace(lab, repairMachines="w-2")
+    held.refused("last-copy")
+    assert (lab.grants, "last-copy/apps/single" in held.sentence) == ([], True)
+
+
+def test_failed_read_is_no_proof(lab):
+    kill(lab, "w-2")
+    lab.checks = {}
+    lab.linstor.get = lambda _path: (503, "")
+    held = replace(lab, waive="last-copy")
+    held.refused("last-copy")
+    assert (lab.grants, "cannot be read" in held.sentence) == ([], True)
+
+
+def test_probe_that_has_not_run_is_no_proof(lab):
+    kill(lab, "w-2")
+    replace(lab, preconditions="references").refused("last-copy")
+    assert lab.grants == []
+
+
+def test_word_from_before_the_failure_is_no_proof(lab):
+    lab.check(lambda: lab.seconds > 1500)
+    lab.at(100, lambda: faults.cut_power(lab, "w-2"))
+    assert (WORD in replace(lab, repairMachines="w-2", repairAfter="30m").sentence, lab.grants) == (True, [])
+
+
+def test_users_own_check_still_holds(lab):
+    lab.check(lambda: False)
+    kill(lab, "w-2")
+    replace(lab).refused("check")
+    assert lab.grants == []
+
+
+@pytest.mark.parametrize("other", ["w-4", "cp-2"])
+@pytest.mark.parametrize("word", ["", "w-2"])
+def test_proof_counts_only_while_every_other_machine_is_available(lab, other, word):
+    kill(lab, "w-2", other)  # w-4 shares no volume with w-2
+    assert (replace(lab, repairMachines=word).exit, lab.grants) == (3, [])
+
+
+def test_proof_does_not_count_beside_an_open_replacement(lab):
+    lab.linstor.sync = lambda: None
+    lab.change_pool_spec("w", config="v2")
+    lab.roll(HOUR / 2)
+    lab.stop_run()
+    kill(lab, "w-3")
+    replace(lab, "w-3", workersTimeout="30m")
+    assert lab.removed == ["w-1"]
+
+
+def test_dead_control_plane_machine_is_not_excused(lab):
+    kill(lab, "cp-1")  # it has the tie-breakers
+    replace(lab, "cp-1").refused("check")
+    assert lab.grants == []
+
+
+def test_run_waits_quietly_until_the_storage_can_have_noticed(lab):
+    faults.not_ready(lab, "w-2")
+    lab.at(150, lambda: lab.linstor.fail("w-2"))
+    lab.advance(35)
+    run = replace(lab, repairAfter="30s")
+    assert (run.exit, lab.urgent) == (0, []), run.sentence
+    assert 150 < lab.granted_at("w-2") < 300
+
+
+def test_no_proof_counts_in_the_first_minute(lab):
+    faults.not_ready(lab, "w-2")
+    lab.linstor.fail("w-2")
+    lab.checks, lab.seconds_of[BEFORE] = {}, 0
+    lab.advance(31)
+    run = replace(lab, repairAfter="1s")
+    assert (run.exit, "may not have noticed" in run.log) == (0, True)
