@@ -62,9 +62,9 @@ def probed(**state) -> Poll:
 
 
 def held(poll: Poll) -> list[Wait]:
-    """Return the waits of these rules for every pending removal, whether or not it is its turn."""
+    """Return the waits of these preconditions for every pending removal, whether or not it is its turn."""
     found = (wait for turn in plan(poll) for each in turn.removals for wait in find_waits(poll, turn.pool, each))
-    return [each for each in found if each.rule in PER_MACHINE_RULES]
+    return [each for each in found if each.rule in PER_MACHINE_RULES and not each.key.startswith("unproven ")]
 
 
 NEVER_READY = {
@@ -76,7 +76,7 @@ NAMED = {"repair": True, "repair_machines": "w-1,w-2"}
 HOLDS = {
     "the next worker": ("w-1", {"w": OLD}),
     "the next control-plane machine": ("cp-1", {"cp": OLD}),
-    "a broken worker": ("w-2", {"w": "old old+broken old"}),
+    "a broken worker": ("w-2", {"w": "old old+broken old"} | NAMED),
     "a broken control-plane machine": (
         "cp-1",
         {"cp": "old+broken old old", "cp_pool": {"etcd_safe_to_remove_names": ("cp-1",)}},
@@ -106,6 +106,11 @@ def test_a_machine_with_data_is_held_until_its_claim_is_waived(put, machine, sta
     waived = probed(**state, waive=waiver)
     assert permitted(waived)
     assert [each.text.split(":")[0] for each in unchecked_preconditions(waived)] == ["waived"]
+
+
+def test_a_waiver_alone_does_not_release_a_broken_worker_with_a_last_copy(world):
+    world.cluster("node-w-2", name="w-2")
+    assert permitted(probed(w="old old+broken old", waive="last-copy")) == []
 
 
 FREE = {
