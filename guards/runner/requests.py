@@ -47,6 +47,7 @@ from guards.kube.argo.queued_runs import find_last_termination
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.shutdowns import is_retried, is_shut_down, read_end_of_wait, read_sequence_start, read_stop_time
+from guards.kube.argo.starts import read_start_facts
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
@@ -216,8 +217,10 @@ def with_start_advice(cluster: ManagementCluster, poll: Poll, result: Result, le
     except KubeError, UnreadableLease:
         return result  # the advice then makes no promise
 
-    is_requested = is_request_of_run(record, poll.parameters.workflow_uid)
-    start = predict_start(poll, record, lease_state, classify_deliberate_end(result) if is_requested else None)
+    parameters = poll.parameters
+    is_requested = is_request_of_run(record, parameters.workflow_uid)
+    facts = read_start_facts(cluster, parameters.workflow_namespace, poll.snapshot, ending_run=parameters.workflow_name)
+    start = predict_start(poll, record, lease_state, facts, classify_deliberate_end(result) if is_requested else None)
     causes = findings_with_start(poll, start, result.causes)
     return replace(result, sentence=format_failure(causes, result.label), causes=causes)
 

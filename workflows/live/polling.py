@@ -25,18 +25,20 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll, is_ready
 from guards.core.request_record import RequestRecord
 from guards.core.requests.limits import with_limits
+from guards.core.requests.next_start import StartFacts
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
 from guards.kube.access import LEASE, WORKFLOW
+from guards.kube.argo.starts import read_start_facts
 from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_str, get_time
 from guards.kube.lease.annotations import parse_lease_state, parse_request_record
 from guards.kube.lease.bodies import LEASE_DURATION
 from guards.kube.ports import ManagementCluster
 from guards.kube.rate_limit import INTERACTIVE_RATE, RateLimiter
-from guards.parameters import USER_PARAMETER_SPECS, Parameters
+from guards.parameters import USER_PARAMETER_SPECS, AutomaticRuns, Parameters
 from guards.runner.poller import Poller
 from guards.runner.requests import with_missed_ending
 from guards.shared.naming import lease_name
@@ -109,7 +111,15 @@ class SituationReader:
             gate_gaps=gaps,
             unreadable_gap_sources=self._gap_reader.unreadable_sources,
             request_record=request_record,
+            start_facts=self._read_start_facts(poll, run),
         )
+
+    def _read_start_facts(self, poll: Poll, run: Run | None) -> StartFacts | None:
+        """Read them only if advice may need them: a run could start by itself, and none is active that goes on."""
+        goes_on = run is not None and run.is_active and poll.snapshot.cluster.hold_annotation is None
+        if goes_on or poll.parameters.automatic_runs in (AutomaticRuns.UNKNOWN, AutomaticRuns.NONE):
+            return None
+        return read_start_facts(self.cluster, self.run_namespace, poll.snapshot)
 
     def _reconstruct_poll(
         self,

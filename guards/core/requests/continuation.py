@@ -12,12 +12,15 @@ Each of its executions is called a "pass".
 The `RequestRecord` keeps the last run's request (who started it, with which arguments, for which specs) and its ending.
 `request.scope` is what that run covered. `request.requested_scope` is what a person or the trigger first asked for.
 
-A pass calls `record_backstop_pass` first. If work is waiting, it asks `arguments_of_next_run`, and creates that run
-under the name from `next_run_name`.
+A pass calls `record_backstop_pass` first. If work is waiting, it creates the run that `choose_run` returns.
+`next_start` makes the same two calls, so advice promises no other run.
 """
 
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from datetime import timedelta
+
+from pydantic import ValidationError
 
 from guards.core.gate.plan import plan
 from guards.core.lease_state import LeaseState
@@ -38,10 +41,13 @@ from guards.core.request_record import (
 )
 from guards.core.requests.baseline import predates_baseline
 from guards.core.requests.left_pools import has_only_left_work, with_left_pools
+from guards.core.rollout.advance import build_first_poll
+from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
 from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.stops.pools import is_all_work_stopped
-from guards.parameters import Parameters, Scope, scope_of_pool_name
+from guards.core.verdict import Decision
+from guards.parameters import KNOBS, Parameters, Scope, scope_of_pool_name
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts
 
@@ -52,6 +58,15 @@ Argo CD may apply the workers first, and change the control plane in a later syn
 """
 _MAX_RUNS_WITHOUT_PROGRESS = 2
 """The backstop gives up after this many of its runs in a row have replaced nothing."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChosenRun:
+    """The run that the backstop wants to start."""
+
+    name: str
+    arguments: Mapping[str, str]
+    is_refused: bool  # its preflight would not let it roll, so the backstop does not create it yet
 
 
 def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
@@ -69,6 +84,27 @@ def record_backstop_pass(poll: Poll, record: RequestRecord) -> RequestRecord:
 
     without_request = with_request(record, snapshot, None)
     return with_generation(without_request, snapshot)
+
+
+def choose_run(poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts) -> ChosenRun | None:
+    """Return the run that the backstop wants to start, if any. `poll` has the Cluster's default parameters."""
+    arguments = arguments_of_next_run(poll, record, lease_state, starts) if record.waiting_since else None
+    if arguments is None:
+        return None
+    try:
+        parameters = _with_arguments(poll.parameters, arguments)
+    except ValidationError:
+        return None  # another release has stored them, so a person must submit
+    run_poll = build_first_poll(poll.snapshot, lease_state, parameters)
+    result = preflight(run_poll, lease_state, newer_run=None, holder=None)
+    name = next_run_name(poll.snapshot, record, run_poll.parameters)
+    return ChosenRun(name, arguments, is_refused=result.decision is not Decision.ROLL)
+
+
+def _with_arguments(parameters: Parameters, arguments: Mapping[str, str]) -> Parameters:
+    parsed = Parameters.model_validate({"clusterName": parameters.cluster_name, **arguments})
+    fields = [knob.field_name for knob in KNOBS if knob.name in arguments]
+    return parameters.model_copy(update={field: getattr(parsed, field) for field in fields})
 
 
 def arguments_of_next_run(

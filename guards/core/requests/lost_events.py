@@ -7,7 +7,7 @@ a new run might also roll out a later commit that changed only workers. So is a 
 
 from dataclasses import dataclass, replace
 from datetime import datetime
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 
 from guards.core.request_record import RequestRecord
 from guards.core.requests.baseline import is_before
@@ -21,6 +21,14 @@ class RunNeed(StrEnum):
     NOTHING = "nothing to do"
     UNKNOWN = "unknown"
     """It cannot be determined whether the control plane needs a run, so an operator must check."""
+
+
+class TriggeredRun(Enum):
+    """The state of the Workflow that one generation of a control plane should have triggered."""
+
+    MISSING = auto()
+    UNFINISHED = auto()
+    FINISHED = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +65,26 @@ class StartDecision:
 
     need: RunNeed
     reason: str  # follows the control plane's name, such as "is being deleted"
+    waiting_since: datetime | None = None  # of a change from before the baseline, which is left to a person
 
 
-def change_before_baseline(
+def decide_missed_run(
+    generation: ControlPlaneGeneration,
+    record: RequestRecord,
+    run: TriggeredRun,
+    backstop_created_at: datetime | None,
+    now: datetime,
+) -> StartDecision:
+    """Decide whether the backstop starts this generation's triggered run. `next_start` asks this too."""
+    if generation.is_recorded_in(record):
+        return StartDecision(RunNeed.NOTHING, "needs no further run")
+    changed_at = _change_before_baseline(generation, record, backstop_created_at)
+    if changed_at and run is not TriggeredRun.UNFINISHED:
+        return StartDecision(RunNeed.NOTHING, "is older than the backstop or the gate, so it starts no run", changed_at)
+    return decide_start(generation, run is not TriggeredRun.MISSING, now)
+
+
+def _change_before_baseline(
     generation: ControlPlaneGeneration, record: RequestRecord, backstop_created_at: datetime | None
 ) -> datetime | None:
     """Return the time of this generation's change if it is before the baseline, or else None.
@@ -87,7 +112,7 @@ def leave_to_a_person(record: RequestRecord, generation: ControlPlaneGeneration,
 
 
 def decide_start(generation: ControlPlaneGeneration, has_run: bool, now: datetime) -> StartDecision:
-    """Decide whether the backstop should start a run for this control plane.
+    """Decide from the control plane alone, without its record, whether it lacks a run.
 
     A control plane that the Argo Events Sensor would ignore is ignored here too.
     """

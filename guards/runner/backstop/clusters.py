@@ -19,11 +19,10 @@ from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.requests.baseline import with_baseline
-from guards.core.requests.continuation import arguments_of_next_run, next_run_name, record_backstop_pass
+from guards.core.requests.continuation import choose_run, record_backstop_pass
 from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery
 from guards.core.rollout.advance import build_first_poll
-from guards.core.rollout.preflight import preflight
-from guards.core.verdict import Decision, Finding
+from guards.core.verdict import Finding
 from guards.core.wording.backstop import notices
 from guards.core.wording.backstop.notices import UnfinishedRun
 from guards.core.wording.backstop.open_gates import endless_override_notice
@@ -37,6 +36,7 @@ from guards.flags import BadInput, read_parameters
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.applied import config_map_reader, read_installed_parameters
 from guards.kube.argo.backstop import list_unfinished_runs
+from guards.kube.argo.starts import read_start_facts
 from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.capi.health_checks import ParsedHealthCheck
 from guards.kube.capi.observe import Observer
@@ -148,7 +148,7 @@ class ClusterPass:
             # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
             if self._replace_record(parameters, stored_record, record):
                 may_start = name not in self.backstop.skip_clusters and not holder
-                yield self._start_or_notify(poll, record, lease_state, settings, may_start=may_start)
+                yield self._start_or_notify(poll, record, lease_state, may_start=may_start)
             else:
                 yield BackstopReport("a run or a stop came during this pass")
 
@@ -176,20 +176,14 @@ class ClusterPass:
         return BackstopReport("has a run")
 
     def _start_or_notify(
-        self,
-        poll: Poll,
-        record: RequestRecord,
-        lease_state: LeaseState,
-        settings: Mapping[str, str],
-        *,
-        may_start: bool,
+        self, poll: Poll, record: RequestRecord, lease_state: LeaseState, *, may_start: bool
     ) -> BackstopReport:
         """Handle a Cluster without a run. If work is waiting, start a run for it, or else notify an operator."""
         if record.waiting_since is None:
             notice = notices.idle_stop_notice(poll, record)
             return self._send_if_due(poll, record, notice) if notice else BackstopReport("has nothing to do")
         if may_start:
-            run_name = self._start_run(poll, record, lease_state, settings)
+            run_name = self._start_run(poll, record, lease_state)
             if run_name:
                 return BackstopReport(f"started {run_name}", is_noteworthy=True)
 
@@ -199,27 +193,22 @@ class ClusterPass:
 
         cluster = poll.snapshot.cluster
         has_trigger = f"{cluster.namespace}/{cluster.name}" not in self.backstop.skip_clusters
-        notice = notices.waiting_work_notice(poll, record, lease_state, has_trigger=has_trigger)
+        facts = read_start_facts(self.api, self.backstop.workflow_namespace, poll.snapshot)
+        notice = notices.waiting_work_notice(poll, record, lease_state, facts, has_trigger=has_trigger)
         if notice:
             return self._send_if_due(poll, record, notice)
         return BackstopReport("has just changed")
 
-    def _start_run(
-        self, poll: Poll, record: RequestRecord, lease_state: LeaseState, settings: Mapping[str, str]
-    ) -> str:
+    def _start_run(self, poll: Poll, record: RequestRecord, lease_state: LeaseState) -> str:
         """Create the run that has been asked for, if its preflight would pass. Return its name, or else ""."""
-        arguments = arguments_of_next_run(poll, record, lease_state, self.backstop.starts)
-        if arguments is None:
-            return ""
-        snapshot = poll.snapshot
-        run_poll = build_first_poll(snapshot, lease_state, read_parameters({**settings, **arguments}))
-        if preflight(run_poll, lease_state, newer_run=None, holder=None).decision is not Decision.ROLL:
+        run = choose_run(poll, record, lease_state, self.backstop.starts)
+        if run is None or run.is_refused:
             return ""
 
-        name = next_run_name(snapshot, record, run_poll.parameters)
+        snapshot, name = poll.snapshot, run.name
         namespace = self.backstop.workflow_namespace
         target = {"clusterName": snapshot.cluster.name, "clusterNamespace": snapshot.cluster.namespace}
-        body = build_run_workflow({"name": name}, namespace, target | arguments, self.backstop.instance_id)
+        body = build_run_workflow({"name": name}, namespace, {**target, **run.arguments}, self.backstop.instance_id)
         body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
         with suppress(Conflict):  # an earlier pass created the run, but ended before recording it
             self.api.create(WORKFLOW, namespace, body)

@@ -15,19 +15,20 @@ from guards.core.requests.lost_events import (
     ControlPlaneGeneration,
     RunNeed,
     StartDecision,
-    change_before_baseline,
+    TriggeredRun,
+    decide_missed_run,
     decide_start,
     leave_to_a_person,
 )
 from guards.exits import Exit
 from guards.kube.access import ANY_LABELS, CLUSTER, TALOS_CONTROL_PLANE, WORKFLOW
+from guards.kube.argo.starts import read_triggered_run
 from guards.kube.argo.triggered import build_triggered_run
 from guards.kube.capi.conditions import rolling_out_since
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.registry import request_first_served
-from guards.kube.errors import Conflict, KubeError, Malformed, NotFound, NotServed
+from guards.kube.errors import Conflict, KubeError, Malformed, NotServed
 from guards.kube.fields import get_int, get_label, get_list, get_str, is_deleting, require_str, spec_changed_at
-from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
@@ -123,17 +124,13 @@ class LostEventCheck:
         is_listed = name in self.parameters.clusters  # otherwise this step may not read its Lease
         try:
             record = read_request_record(self.api, _lease_parameters(generation)) if is_listed else RequestRecord()
-            if generation.is_recorded_in(record):
-                return BackstopReport(f"{generation} needs no further run")
-            run = self._find_run(generation.workflow_name)
-            has_active_run = run is not None and get_str(run, "status", "phase") not in FINISHED_PHASES
-            changed_at = change_before_baseline(generation, record, self.backstop_created_at)
-            if changed_at and not has_active_run:
-                if is_listed:
-                    leave = partial(leave_to_a_person, generation=generation, since=changed_at)
-                    update_request_record(self.api, _lease_parameters(generation), leave)
-                return BackstopReport(f"{generation} is older than the backstop or the gate, so it starts no run")
-            decision = decide_start(generation, run is not None, self.clock.now())
+            run = TriggeredRun.MISSING
+            if not generation.is_recorded_in(record):  # otherwise the Workflow does not matter
+                run = read_triggered_run(self.api, self.parameters.workflow_namespace, generation.workflow_name)
+            decision = decide_missed_run(generation, record, run, self.backstop_created_at, self.clock.now())
+            if decision.waiting_since and is_listed:
+                leave = partial(leave_to_a_person, generation=generation, since=decision.waiting_since)
+                update_request_record(self.api, _lease_parameters(generation), leave)
             return self._act_on_decision(generation, decision)
         except (KubeError, UnreadableLease) as error:
             return error_report(str(generation), error)
@@ -158,12 +155,6 @@ class LostEventCheck:
         except Conflict:
             return BackstopReport(f"{generation} already has run {generation.workflow_name}")
         return BackstopReport(f"{summary}: started {generation.workflow_name}", is_noteworthy=True)
-
-    def _find_run(self, name: str) -> Object | None:
-        try:
-            return self.api.get(WORKFLOW, self.parameters.workflow_namespace, name)
-        except NotFound:
-            return None
 
 
 def _lease_parameters(generation: ControlPlaneGeneration) -> Parameters:

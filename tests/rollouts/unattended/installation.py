@@ -11,11 +11,13 @@ from types import SimpleNamespace
 from guards.checks.heartbeats import HeartbeatMonitor, parse_node_lease
 from guards.core.heartbeats import LEASE_READ_INTERVAL
 from guards.core.wording.backstop.expiries import ExpiryDates, expiry_findings
+from guards.kube.access import CRON_WORKFLOW
 from guards.kube.argo.triggered import build_run_workflow, build_triggered_run
 from guards.kube.errors import Conflict, Unreachable
 from guards.output.journal import Journal
 from guards.runner.backstop import BackstopServices, run_backstop
 from guards.shared import naming
+from guards.simulator import stored
 from guards.simulator.timing import NEVER
 from guards.subcommand_parameters import BackstopParameters
 from guards.workloads.monitor import WorkloadMonitor
@@ -53,8 +55,15 @@ class Installation(Argo):
             settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true"
         )
         self.referee = RequestJudge(self)
+        if starts:
+            self.add_cron_workflow()
         self.send_event()
         self.live(60)
+
+    def add_cron_workflow(self) -> None:
+        metadata = {"name": naming.BACKSTOP_NAME, "namespace": "argo"}
+        body = {"apiVersion": "argoproj.io/v1alpha1", "kind": CRON_WORKFLOW.name, "metadata": metadata, "spec": {}}
+        self.cron_workflow = stored.create(self, CRON_WORKFLOW, "v1alpha1", "argo", body)
 
     # Time
 

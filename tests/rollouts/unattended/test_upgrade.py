@@ -2,9 +2,6 @@
 
 import pytest
 
-from guards.kube.access import CRON_WORKFLOW
-from guards.shared.naming import BACKSTOP_NAME
-from guards.simulator import stored
 from tests.rollouts.unattended.installation import PASS, Installation
 from tests.support.rollouts.lab import DAY, HOUR
 
@@ -16,9 +13,7 @@ PATCH = "patch configmap argocd-cm"
 def add_backstop(site, starts="continue"):
     """Apply the CronWorkflow a minute from now. Its first pass comes ten minutes after that."""
     site.live(60)
-    metadata = {"name": BACKSTOP_NAME, "namespace": "argo"}
-    body = {"apiVersion": "argoproj.io/v1alpha1", "kind": CRON_WORKFLOW.name, "metadata": metadata}
-    stored.create(site, CRON_WORKFLOW, "v1alpha1", "argo", body)
+    site.add_cron_workflow()
     site.starts, site.next_pass = starts, site.seconds + PASS
     site.settings["automaticRuns"] = "none" if starts == "nothing" else starts
     site.live(5)
@@ -69,6 +64,7 @@ def test_all_does_not_take_an_old_commit_for_a_new_change_when_the_backstop_retu
     site = install("all")
     site.live(3 * PASS)
     site.starts = None
+    site.remove(site.cron_workflow)
     site.push("cp", is_lost=True)
     add_backstop(site, "all")
     is_left_to_a_person(site)

@@ -78,10 +78,10 @@ def collect_notices(situation: Situation) -> tuple[Insight, ...]:
 def _predict_start(situation: Situation) -> Start:
     poll, run = situation.poll, situation.active_run
     if run is None:
-        return predict_start(poll, situation.request_record, situation.lease_state)
+        return predict_start(poll, situation.request_record, situation.lease_state, situation.start_facts)
     if poll.snapshot.cluster.hold_annotation is None or run.is_stopping:
         return Start.UNKNOWN  # that depends on how the run ends
-    return predict_start(poll, situation.request_record, situation.lease_state, Ending.HOLD)
+    return predict_start(poll, situation.request_record, situation.lease_state, situation.start_facts, Ending.HOLD)
 
 
 def _with_start(situation: Situation, start: Start, notice: Insight) -> Insight:

@@ -32,7 +32,7 @@ from guards.core.request_record import (
 from guards.core.requests.baseline import is_before
 from guards.core.requests.continuation import have_specs_settled
 from guards.core.requests.left_pools import pools_to_resume
-from guards.core.requests.next_start import predict_start
+from guards.core.requests.next_start import StartFacts, predict_start
 from guards.core.requests.reminders import BackstopNotice, announced_causes
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.between_machines import is_left_to_next_run, replacements_to_finish
@@ -177,6 +177,7 @@ class _IdleCluster:
     poll: Poll
     record: RequestRecord
     lease_state: LeaseState
+    start_facts: StartFacts | None
     has_trigger: bool
 
     @cached_property
@@ -239,14 +240,19 @@ class _IdleCluster:
 
 
 def waiting_work_notice(
-    poll: Poll, record: RequestRecord, lease_state: LeaseState, *, has_trigger: bool = True
+    poll: Poll,
+    record: RequestRecord,
+    lease_state: LeaseState,
+    start_facts: StartFacts | None = None,
+    *,
+    has_trigger: bool = True,
 ) -> BackstopNotice | None:
     """Return a notice about work that no run is going to do, or None if it is too early for one.
 
     The backstop sends this notice if no run is active and it starts none itself. The notice says why the rollout is
     idle and what is left. It suggests a new run only if that run would pass its preflight.
     """
-    idle = _IdleCluster(poll, record, lease_state, has_trigger)
+    idle = _IdleCluster(poll, record, lease_state, start_facts, has_trigger)
     if _is_too_early(idle):
         return None
     causes = (*idle.problems, *_refusal_causes(idle.next_run))
@@ -279,7 +285,7 @@ def _idle_findings(idle: _IdleCluster) -> tuple[Finding, ...]:
     findings = (with_blocked_sync_advice(poll, finding) if idle.is_new_change else finding, *preflight_findings)
     if idle.is_stopped and idle.problems:  # ending the stop must not pass for the remedy of a machine
         findings = tuple(without_ordinary_run(poll, finding) for finding in findings)
-    return findings_with_start(poll, predict_start(poll, record, idle.lease_state), findings)
+    return findings_with_start(poll, predict_start(poll, record, idle.lease_state, idle.start_facts), findings)
 
 
 def _explain_idleness(idle: _IdleCluster) -> str:
