@@ -195,6 +195,7 @@ kubelet-skew:
   do: Revert the control plane's version, and upgrade the workers first.
 last-copy:
   means: The next machine may have the only copy of data in one of your `storage` systems, or that system would lose its quorum without it.
+    A [dead worker](storage.md#a-dead-worker) is also held until other copies are proven.
   do: Wait for the rebuild, or add the copy that the message asks for. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
 local-volume:
   means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers.
