@@ -20,6 +20,7 @@ from guards.shared.argo.hooks import HooksByPool, parse_hooks
 from guards.shared.canary import CanaryByPool, parse_canary
 from guards.shared.check_specs import Check, decode_checks
 from guards.shared.messages.text import did_you_mean, short_repr
+from guards.shared.naming import is_health_check_run_name
 from guards.shared.parameter_specs import (
     Count,
     Duration,
@@ -332,6 +333,16 @@ class Parameters(BaseModel):
         return RunKind.of(replaced_machine=self.replace_machine, repair=self.repair, machines=self.repair_machines)
 
     @property
+    def serves_health_check(self) -> bool:
+        """Whether it is the backstop's repair run, which permits nothing but a MachineHealthCheck's deletions."""
+        return self.repair and is_health_check_run_name(self.workflow_name)
+
+    @property
+    def keeps_specs(self) -> bool:
+        """Whether the run rolls out no pool, so that it neither causes nor ends a pool's failure."""
+        return self.kind is RunKind.REPLACE or self.serves_health_check
+
+    @property
     def acknowledges(self) -> bool:
         """Whether the run may follow a failed one. Whoever repairs or names a machine knows of the failure."""
         return self.acknowledge or self.kind is not RunKind.ORDINARY
@@ -371,7 +382,7 @@ USER_PARAMETER_SPECS = tuple(spec for spec in KNOBS if not spec.is_set_by_templa
 
 
 REPAIR_PARAMETERS = ("repair", "repairMachines", "replaceMachine")
-"""The parameters that only an operator sets, for one run. No trigger and no config file does."""
+"""The parameters for one repair. No trigger and no config file sets them."""
 PER_RUN_PARAMETERS = (
     "clusterName",
     "clusterNamespace",

@@ -95,7 +95,8 @@ class MachineFacts:
     """The latest transition of the Paused condition or of a condition in `requiredConditions`."""
     has_failed_health_condition: bool = False
     """Whether NodeHealthy or HealthCheckSucceeded is False. A MachineSet deletes such a Machine before healthy ones."""
-    is_remediation_due: bool = False  # it has failed a MachineHealthCheck, and its MachineSet has tried to delete it
+    remediation_requested_at: datetime | None = None  # when a MachineHealthCheck marked it; None unless it is marked
+    is_remediation_due: bool = False  # it is marked, and its MachineSet has tried to delete it
     was_never_available: bool = False  # the Available condition has been False ever since Cluster API first set it
     remediation_blocked_reasons: tuple[str, ...] = ()
     """The reasons not to reboot or delete this Machine.

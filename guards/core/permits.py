@@ -26,8 +26,9 @@ ATTENDANCE_PERIOD = timedelta(minutes=2)
 class Permit:
     """Permission for one API write that starts to remove or update a machine.
 
-    The write either starts the removal or in-place update of a control-plane Machine, or scales a MachineSet down. Two
-    permits are equal if they allow the same write. Timestamps use the API server's clock.
+    The write starts the removal or in-place update of a control-plane Machine, scales a MachineSet down, or deletes a
+    worker for a MachineHealthCheck. Two permits are equal if they allow the same write. Timestamps use the API server's
+    clock.
     """
 
     kind: str

@@ -28,7 +28,7 @@ class Cause(StrEnum):
     GO_AHEAD = "go-ahead"
     """A person has deleted the machine with `submit --replace`, so a worker's successor has the same spec."""
     UNPERMITTED = "unpermitted"
-    """The machine left without a permit: by an override, a MachineHealthCheck, a manual delete or a scale-down."""
+    """The machine left without a permit: by an override, a manual delete or a scale-down."""
     INFERRED = "inferred"
     """The machine's removal was inferred afterwards, because no run observed it."""
 
@@ -114,6 +114,11 @@ class Replacement:
     watched_until: datetime | None = None  # when the closed record is forgotten; None until its rollout has finished
     wait_message: Annotated[str, stored_as("waiting_for")] = ""  # for display only
 
+    @property
+    def key(self) -> str:
+        """What identifies this stage of the replacement. It changes with the successor. Never change its form."""
+        return f"{self.name}/{self.successor_name}"
+
     def is_about(self, machine_name: str) -> bool:
         """Return whether the record is that machine's: the one that opened it, or the latest that it has removed."""
         return machine_name in (self.name, self.removed_machine_name)
@@ -176,6 +181,15 @@ class Replacement:
 
 
 @dataclass(frozen=True, slots=True)
+class FailureStreak:
+    """The deletions by a MachineHealthCheck that runs have permitted in one pool, since a new machine last worked."""
+
+    machine_name: Annotated[str, stored_as("machine")]  # of the latest
+    since: datetime  # when the first got its permit
+    successor_count: Annotated[int, stored_as("successors")] = 0  # how many of them were successors themselves
+
+
+@dataclass(frozen=True, slots=True)
 class ReplacementRecords:
     """A Cluster's unfinished machine replacements, and a list of its last known Machines.
 
@@ -191,7 +205,8 @@ class ReplacementRecords:
     cluster_uid: str = ""  # when the records were written; a different live UID indicates a restore from a backup
     passed: tuple[Replacement, ...] = ()  # the closed ones whose successors are looked at again before each permit
     cluster_baseline: ClusterBaseline | None = None  # of the rollout to which these replacements belong
-    last_copy_names: frozenset[str] = frozenset()
-    """The workers that may hold a last copy. Runs go by the Lease; this copy is for the admission policy."""
-    released_targets: frozenset[str] = frozenset()
-    """The pools or the Cluster, as `KIND/NAME`, in which the admission policy holds no MachineHealthCheck."""
+    failure_streaks: Mapping[str, FailureStreak] = field(default_factory=dict)  # by pool
+    released_uids: frozenset[str] = frozenset()
+    """The workers that need no permit although a MachineHealthCheck has marked them, because their pool goes."""
+    rebuilt_keys: frozenset[str] = frozenset()
+    """The replacements that the backstop has seen to need no more time for their data. Only a run closes them."""

@@ -34,7 +34,7 @@ _PROBE = {
     "currentSets": {},
     "currentSetsExpireAt": _ANY_TIME,
     "workloads": {"readAt": _ANY_TIME},
-    "lastCopies": [],
+    "failures": {},
     "goAheads": [],
 }
 """The status that the probe writes. An outdated CRD rejects it. The policy quotes its clock because of the expiry."""

@@ -10,7 +10,7 @@ from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.errors import Forbidden, NotServed, UnknownApi
 from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
-from guards.parameters import Remediate
+from guards.parameters import Remediate, Scope
 from guards.probes.context import ProbeContext
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.storage import Disks
@@ -24,9 +24,10 @@ def read_removal_circumstances(
     context: ProbeContext, pool: Pool, machine: Machine, machine_object: Object
 ) -> RemovalCircumstances:
     """Return how this machine would be removed. Raises KubeError."""
+    needs_permit = context.parameters.enforce and pool.scope is Scope.WORKERS
     health_check_names = []
     for check in context.snapshot.machine_health_checks:
-        if machine.name in check.machine_names:
+        if machine.name in check.machine_names and not needs_permit:
             health_check_names.append(check.name)
 
     parameters = context.parameters

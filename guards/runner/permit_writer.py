@@ -91,8 +91,14 @@ class PermitWriter:
         if not self._lease_has_installations(poll):
             raise PermitWithheld("the Lease does not record yet which installation the run may reboot")
 
-        is_automatic = poll.run_state.workflow.is_automatic
-        violations = find_permit_violations(poll.snapshot, poll.parameters, new_gate, permit, is_automatic=is_automatic)
+        violations = find_permit_violations(
+            poll.snapshot,
+            poll.parameters,
+            new_gate,
+            permit,
+            is_automatic=poll.run_state.workflow.is_automatic,
+            last_copy_names=self.lock.lease_state.last_copy_names,
+        )
         _require_no_violation(permit, violations)
         if age_on_both_clocks(self.clock, poll.now, poll.snapshot.server_clock_offset) > MAX_SNAPSHOT_AGE:
             raise PermitWithheld("the API server answers too slowly for current lists")

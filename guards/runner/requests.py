@@ -63,6 +63,8 @@ from guards.shared.naming import SUBMITTED_BY, WORKFLOW_SUBMITTER_PREFIX, lease_
 def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: LastRun | None) -> Result | None:
     """Record the run's request and return None, or return the result of a run that nobody has asked for."""
     parameters = poll.parameters
+    if parameters.serves_health_check:
+        return None  # it asks for no rollout
     workflow = cluster.get(WORKFLOW, parameters.workflow_namespace, parameters.workflow_name)
     if stops_after_machine(workflow) or is_shut_down(workflow):
         return None  # a stopping run grants no permit, and recording its request would cancel the recorded stop
@@ -198,6 +200,8 @@ def record_stop_after_signal(cluster: ManagementCluster, clock: Clock, parameter
 
     def add_stop(record: RequestRecord) -> RequestRecord:
         workflow = _find_workflow(cluster, parameters, parameters.workflow_name, parameters.workflow_uid)
+        if workflow is None and parameters.serves_health_check:  # it has no request that could show its end
+            return with_stopped_run(record, parameters.workflow_uid, _server_time(clock))
         if workflow is None:
             return with_deleted_run(record, parameters.workflow_uid, _server_time(clock))
         stopped_at = read_stop_time(workflow, default=_server_time(clock))

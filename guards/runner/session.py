@@ -50,7 +50,6 @@ from guards.output.journal import Journal
 from guards.parameters import SCOPES, Parameters, Scope
 from guards.runner import requests
 from guards.shared.durations import format_duration
-from guards.shared.runs import RunKind
 
 _GONE_POLLS = 3
 _GONE_PERIOD = timedelta(seconds=30)
@@ -303,7 +302,7 @@ def _build_last_run(
 ) -> LastRun:
     """Return the record of this run, still without an exit code. `result` is None while the step runs."""
     # The pools that the run rolls out.
-    pool_uids = [] if parameters.kind is RunKind.REPLACE else [pool.uid for pool in poll.pools]
+    pool_uids = [] if parameters.keeps_specs else [pool.uid for pool in poll.pools]
     return LastRun(
         run_uid=parameters.workflow_uid,
         workflow_name=parameters.workflow_name,

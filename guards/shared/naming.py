@@ -1,5 +1,6 @@
 """The names, labels, annotations and retention times that the exported manifests and the steps must agree on."""
 
+import re
 from datetime import timedelta
 from typing import TypedDict
 
@@ -156,6 +157,15 @@ def instance_labels(instance_id: str | None) -> dict[str, str]:
 def run_name_prefix(cluster: str) -> str:
     """Return the start of a submitted run's name. It leaves 17 of the 63 characters that Argo allows."""
     return f"capi-{cluster[:40].rstrip('-')}-"
+
+
+def health_check_run_name(cluster: str, fingerprint: str) -> str:
+    """Return the name of the run that the backstop starts for a MachineHealthCheck. Only its name tells it apart."""
+    return f"{run_name_prefix(cluster)}mhc-{fingerprint}"
+
+
+def is_health_check_run_name(name: str) -> bool:
+    return re.search(r"-mhc-[0-9a-f]{12}$", name) is not None
 
 
 def triggered_workflow_name(control_plane: str, uid: str, generation: int | str) -> str:

@@ -8,7 +8,7 @@ RolloutPermit takes precedence over them.
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from guards.kube.errors import Invalid
 from guards.kube.ports import Object
@@ -21,7 +21,6 @@ ETCD_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/tcp-cleanup"
 KUBEADM_HOOK = "pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"
 DESIRED_REPLICAS_ANNOTATION = "machinedeployment.clusters.x-k8s.io/desired-replicas"
 _MOVED_ANNOTATION = "clusterctl.cluster.x-k8s.io/delete-for-move"
-_SAME_MOMENT = timedelta(seconds=10)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,15 +113,14 @@ class Admission:
     def admits_worker_delete(self, machine: MachineRecord) -> bool:
         """Return whether the admission policy lets a MachineSet delete its Machine.
 
-        Only a worker that it has begun to remediate is held, and only if it may have the last copy of some data.
+        A worker that it has begun to remediate needs a permit, unless it has never had a Node.
         """
-        status = self.cached_revision.status or {}
-        if machine.deleted is not None or not is_remediation_due(machine) or not _may_have_last_copy(status, machine):
+        if machine.deleted is not None or not is_remediation_due(machine) or not machine.has_node_ref:
             return self._apply_binding(is_valid=True)
 
+        status = self.cached_revision.status or {}
         grants = self._grants_for_delete()
-        owners = [owner for owner in (machine.pool, machine.pool.owner) if owner]
-        is_released = any(f"{owner.kind}/{owner.name}" in status.get("released", []) for owner in owners)
+        is_released = machine.uid in status.get("released", [])
         is_permitted = grants.allow_removal(machine) or _is_permitted_worker(status, machine)
         return self._apply_binding(is_released or is_permitted or self._is_ungated(machine.pool, grants))
 
@@ -269,40 +267,6 @@ def is_remediation_due(machine: MachineRecord) -> bool:
     """Return whether the Machine's MachineSet has begun to delete it for a MachineHealthCheck."""
     is_marked = machine.has_condition("OwnerRemediated", "False")
     return is_marked and machine.conditions["OwnerRemediated"].reason == "MachineDeleting"
-
-
-def _may_have_last_copy(status: Object, machine: MachineRecord) -> bool:
-    if machine.name in status.get("lastCopies", []):
-        return True
-    records = list(status.get("replacements", {}).values())
-    if _was_never_ready(machine, [record for record in records if record.get("successor") == machine.name]):
-        return False
-    if status.get("lastCopies"):
-        return True
-
-    failed_at = machine.conditions["OwnerRemediated"].last_transition_at
-    for permit in _unrevoked_permits(status):
-        if "expiresAt" not in permit or failed_at <= datetime.fromisoformat(permit["expiresAt"]):
-            return True
-    return not all(record.get("checked") and "availableAt" in record for record in records)
-
-
-def _was_never_ready(machine: MachineRecord, own_records: list[Object]) -> bool:
-    """Return whether the worker's Node has never been Ready. `own_records` are those that name it as successor."""
-    if any(record.get("wasReady") for record in own_records):
-        return False
-    if not machine.has_node_ref:
-        return True
-    if "NodeReady" not in machine.conditions or machine.has_condition("NodeReady"):
-        return False
-
-    changed_at = machine.conditions["NodeReady"].last_transition_at
-    if any(record.get("nodeChangedAt") == f"{changed_at:%Y-%m-%dT%H:%M:%SZ}" for record in own_records):
-        return True
-    if machine.node_seen_at is None or not machine.has_condition("Available", "False"):
-        return False
-    was_never_available = abs(machine.conditions["Available"].last_transition_at - machine.created_at) <= _SAME_MOMENT
-    return was_never_available and changed_at <= machine.node_seen_at + _SAME_MOMENT
 
 
 def _is_permitted_worker(status: Object, machine: MachineRecord) -> bool:

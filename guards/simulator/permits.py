@@ -13,7 +13,7 @@ from guards.simulator.wire.objects import copy_json
 
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
-    "clusterUID", "currentSetsExpireAt", "passed", "workloads", "lastCopies", "released", "goAheads",
+    "clusterUID", "currentSetsExpireAt", "passed", "workloads", "rebuilt", "failures", "released", "goAheads",
 }  # fmt: skip
 """The fields that the CRD declares in the RolloutPermit's status."""
 

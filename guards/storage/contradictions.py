@@ -28,7 +28,7 @@ class RemovalCircumstances:
     disk_erasure: DiskErasure | None = None  # None for a provider of which nothing is known
     is_drained: bool = True
     remediation_may_delete: bool = False  # whether the run's remediation may delete the Machine, and not only reboot it
-    machine_health_check_names: tuple[str, ...] = ()  # the MachineHealthChecks that select it
+    machine_health_check_names: tuple[str, ...] = ()  # the MachineHealthChecks that may delete it without a permit
 
 
 @dataclass(frozen=True, slots=True)

@@ -45,7 +45,11 @@ def require_enforced_expiry(cluster: ManagementCluster, clock: Clock, snapshot: 
 
 def must_admit_deletes(override_plan: OverridePlan) -> bool:
     """Return whether the override must admit a request at which the policy has no clock."""
-    return override_plan.lifts_protection or is_gated_at_delete(override_plan.pool)
+    return override_plan.lifts_protection or _admits_removal_by_delete(override_plan)
+
+
+def _admits_removal_by_delete(override_plan: OverridePlan) -> bool:
+    return override_plan.releases_health_check or is_gated_at_delete(override_plan.pool)
 
 
 def find_missing_backstop(cluster: ManagementCluster, run_namespace: str) -> str:
@@ -80,7 +84,7 @@ def with_expiry_notes(
 
 def _describe_removal(override_plan: OverridePlan, missing_backstop: str) -> str:
     admitted = "the pool can be deleted or scaled down"
-    if is_gated_at_delete(override_plan.pool):
+    if _admits_removal_by_delete(override_plan):
         admitted = "it stays in effect"
     cause = f"The gate has no clock at a DELETE, so {admitted} until"
     if missing_backstop:

@@ -1,7 +1,7 @@
 """Predict which available machines a pool would lose if some permits were used.
 
-A control-plane permit names its Machine. A worker permit names only a MachineSet and the replica count to which it may
-be scaled down, so the prediction follows the order in which a MachineSet deletes its machines.
+A permit for a rollout of workers names no Machine, but only a MachineSet and the replica count to which it may be
+scaled down. So the prediction follows the order in which a MachineSet deletes its machines.
 
 For example, a pool of 3 replicas has 3 old machines and 1 new one, all available. A permit to scale the old MachineSet
 to 2 removes one machine, and leaves no replica missing.
@@ -42,7 +42,7 @@ def count_removed_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[Per
 
 def names_at_risk(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     """Return the names of the available machines that the controller could pick under this permit."""
-    if pool.scope is Scope.CONTROL_PLANE or permit.go_ahead_of:
+    if pool.scope is Scope.CONTROL_PLANE or permit.kind == MACHINE:
         available = [machine for machine in snapshot.machines_in_pool(pool) if is_available(machine)]
         return [machine.name for machine in available if is_permit_for(permit, machine)]
 
@@ -93,7 +93,7 @@ def takes_a_used_machine(snapshot: Snapshot, pool: Pool, permit: Permit, never_r
     def was_used(machine: Machine) -> bool:
         return bool(machine.node_name) and not machine.was_never_available and machine.name not in never_ready_names
 
-    if pool.scope is Scope.CONTROL_PLANE:
+    if permit.kind == MACHINE:
         targets = [machine for machine in snapshot.machines_in_pool(pool) if is_permit_for(permit, machine)]
         return any(was_used(machine) and not (machine.deleting_since or machine.is_leaving_etcd) for machine in targets)
     members = _machines_in_set(snapshot, pool, permit.uid)
@@ -131,7 +131,6 @@ def _count_remaining_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[
         available = [machine for machine in snapshot.machines_in_pool(pool) if is_available(machine)]
         return sum(not has_permit(machine, permits) for machine in available)
 
-    go_aheads = [permit for permit in permits if permit.go_ahead_of]
     count = 0
     for machine_set in pool.machine_sets:
         replicas = machine_set.replicas  # it may have been lowered already, although no machine is deleting yet
@@ -142,7 +141,7 @@ def _count_remaining_machines(snapshot: Snapshot, pool: Pool, permits: Sequence[
         # Among machines of the same rank, assume that those that are available go first.
         machines = _machines_in_set(snapshot, pool, machine_set.uid)
         machines.sort(key=lambda machine: (_deletion_rank(snapshot, pool, machine), is_available(machine)))
-        count += sum(is_available(machine) and not has_permit(machine, go_aheads) for machine in machines[:replicas])
+        count += sum(is_available(machine) and not has_permit(machine, permits) for machine in machines[:replicas])
     return count
 
 

@@ -1,7 +1,7 @@
 """Read the MachineHealthChecks that may delete this Cluster's Machines, and their timeouts.
 
-The gate holds a MachineHealthCheck only for a worker that may have a last copy. If its timeout is shorter than a
-bare-metal host needs to install or to reboot, it deletes a machine that would have become Ready.
+A run permits such a deletion without waiting for `repairAfter`. So if the timeout is shorter than a bare-metal host
+needs to install or to reboot, a machine goes that would have become Ready.
 """
 
 from collections.abc import Iterable, Iterator, Mapping

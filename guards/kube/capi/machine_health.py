@@ -16,7 +16,7 @@ In all functions, `version` is the API version at which the Machine was read.
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from guards.kube.capi.conditions import (
     BOOTSTRAP_CONDITIONS,
@@ -141,6 +141,13 @@ def is_kubelet_silent(node_ready: Condition) -> bool:
 def is_failing(machine: Object, path: tuple[str, ...]) -> bool:
     """Return whether the Machine's Node is unhealthy, or the Machine has failed a MachineHealthCheck."""
     return any(get_condition(machine, path, kind).status is Ready.FALSE for kind in _HEALTH_CONDITIONS)
+
+
+def remediation_request_time(machine: Object, path: tuple[str, ...]) -> datetime | None:
+    """Return when a MachineHealthCheck handed the Machine to its owner. None if it has not, or passes again."""
+    remediated = get_condition(machine, path, "OwnerRemediated")
+    passes = get_condition(machine, path, "HealthCheckSucceeded").status is Ready.TRUE
+    return remediated.last_transition_at if remediated.status is Ready.FALSE and not passes else None
 
 
 def is_remediation_due(machine: Object, path: tuple[str, ...]) -> bool:

@@ -182,6 +182,7 @@ def parse_machine(
         has_delete_annotation=get_annotation(machine, DELETE_MACHINE) is not None,
         is_leaving_etcd=get_annotation(machine, ETCD_LEAVING) == "true",
         has_failed_health_condition=is_failing(machine, conditions_path),
+        remediation_requested_at=machine_health.remediation_request_time(machine, conditions_path),
         is_remediation_due=machine_health.is_remediation_due(machine, conditions_path),
         labels=get_metadata_map(machine, "labels"),
         control_plane_machine=_parse_control_plane_machine(machine, version) if is_control_plane else None,

@@ -4,7 +4,7 @@ The record says what the last run was asked to do, and whether an operator has s
 
 The Lease's other annotations are written only by its holder. This one is also written by the `preflight` step, the
 `stop` command and the periodic backstop job, and the holder keeps it. The only other change that is made without
-holding the Lease is that `preflight` adds last copies.
+holding the Lease is to the last copies, by `preflight` and the backstop.
 """
 
 import json
@@ -55,6 +55,19 @@ def add_last_copies(cluster: ManagementCluster, parameters: Parameters, names: f
             _annotate(cluster, parameters, lease, {LAST_COPIES_KEY: json.dumps(sorted(names.union(stored)))})
 
     _retry_conflicts(add)
+
+
+def replace_last_copies(
+    cluster: ManagementCluster, parameters: Parameters, before: frozenset[str], after: frozenset[str]
+) -> None:
+    """Change the last copies from `before` to `after`, and keep any that somebody has added in between."""
+
+    def change() -> None:
+        lease = _stored_or_new_lease(cluster, parameters)
+        stored = frozenset(load_annotation(lease, LAST_COPIES_KEY, list[str]) or ())
+        _annotate(cluster, parameters, lease, {LAST_COPIES_KEY: json.dumps(sorted((stored - before) | after))})
+
+    _retry_conflicts(change)
 
 
 def _retry_conflicts[T](write: Callable[[], T]) -> T:

@@ -4,7 +4,7 @@ One execution is a *pass*. It withdraws the `permissions` that have outlived the
 trigger event was lost (`lost_events`), and then visits each Cluster (`clusters`). Finally it pings an outside
 monitoring service, which alerts a person if the pings stop.
 
-A visit also stores the `releases` that let a MachineHealthCheck work again after a run that ended early.
+A visit also attends to the `health_checks`, whose deletions need a run.
 
 An error fails the step and withholds the ping, but the pass still visits the other Clusters.
 """

@@ -24,10 +24,10 @@ from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_d
 from guards.core.rollout.advance import build_first_poll
 from guards.core.verdict import Finding
 from guards.core.wording.backstop import notices
+from guards.core.wording.backstop.health_checks import held_machines_notice
 from guards.core.wording.backstop.notices import UnfinishedRun
 from guards.core.wording.backstop.open_gates import endless_override_notice
 from guards.core.wording.backstop.stop_notices import due_comparisons
-from guards.core.wording.remedies.held_workers import rejected_remediation_findings
 from guards.core.wording.remedies.stopped_pools import with_stop_warnings
 from guards.core.wording.run.notifications import backstop_message
 from guards.core.workloads import WorkloadQueries, WorkloadReadings
@@ -45,7 +45,7 @@ from guards.kube.lease.lock import LeaseLock, UnreadableLease
 from guards.kube.lease.requests import read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import KNOBS, Parameters
-from guards.runner.backstop.releases import store_releases
+from guards.runner.backstop.health_checks import start_health_check_run, store_observations
 from guards.runner.backstop.reports import BackstopReport, error_report
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
@@ -131,7 +131,7 @@ class ClusterPass:
             yield BackstopReport("does not exist")
             return
         if not runs and not holder:
-            store_releases(self.api, build_first_poll(snapshot, lease_state, parameters))
+            store_observations(self.api, build_first_poll(snapshot, lease_state, parameters), lease_state)
         if snapshot.cluster.deleting or not snapshot.cluster.control_plane_initialized:
             yield BackstopReport("is being created or deleted")
             return
@@ -139,6 +139,7 @@ class ClusterPass:
         record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run)
         poll = build_first_poll(snapshot, lease_state, parameters, record.stop)
         has_unfinished_request = record.request is not None and record.run_ending is None
+        started = ""
         if runs or has_unfinished_request:
             # A change that comes during this run must not pass for one that was waiting at the first pass.
             self._store_baseline(parameters, stored_record, snapshot)
@@ -146,16 +147,23 @@ class ClusterPass:
         else:
             record = record_backstop_pass(poll, with_baseline(record, snapshot, self.backstop_created_at))
             # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
-            if self._replace_record(parameters, stored_record, record):
+            if not self._replace_record(parameters, stored_record, record):
+                yield BackstopReport("a run or a stop came during this pass")
+            elif not holder and (started := start_health_check_run(self.api, self.backstop, poll, record, lease_state)):
+                yield BackstopReport(f"started {started}", is_noteworthy=True)
+            else:
                 may_start = name not in self.backstop.skip_clusters and not holder
                 yield self._start_or_notify(poll, record, lease_state, may_start=may_start)
-            else:
-                yield BackstopReport("a run or a stop came during this pass")
 
+        yield from self._remind(poll, record, has_run=bool(runs or started))
+
+    def _remind(self, poll: Poll, record: RequestRecord, *, has_run: bool) -> Iterator[BackstopReport]:
+        """Announce what needs a person whether or not a rollout waits."""
         if reminder := endless_override_notice(poll):
             yield self._send_if_due(poll, record, reminder)
-        held_workers = () if runs else rejected_remediation_findings(poll)  # a run announces them itself
-        for finding in (*held_workers, *self.services.find_expiring_credentials(poll)):
+        if not has_run and (held := held_machines_notice(poll)):  # a run announces them itself
+            yield self._send_if_due(poll, record, held)
+        for finding in self.services.find_expiring_credentials(poll):
             worded = replace(finding, remedies=with_stop_warnings(poll, finding.remedies))
             notice = BackstopNotice(topic=f"{finding.rule} {finding.key}", findings=(worded,))
             yield self._send_if_due(poll, record, notice)

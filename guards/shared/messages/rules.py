@@ -193,7 +193,7 @@ INFO_RULES = {
     "expiring": RuleTraits(),
     "no-run": RuleTraits(),  # the backstop may not start a run for waiting work
     "stalled-run": RuleTraits(),
-    "held-worker": RuleTraits(is_warning=True, headline="A worker is down, and the gate holds its MachineHealthCheck"),
+    "held-worker": RuleTraits(is_warning=True, headline="A machine has failed its MachineHealthCheck, and stays"),
     "note": RuleTraits(),  # a warning about the objects that the run reads
     "act": RuleTraits(),  # a reboot or a delete, and its outcome
 }

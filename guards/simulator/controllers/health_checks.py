@@ -15,6 +15,7 @@ from guards.simulator.records import HealthCheckRecord, MachineRecord, PoolRecor
 from guards.simulator.state import ClusterState
 
 _KIND = "MachineHealthCheck"
+_REMEDIATE_MACHINE = "cluster.x-k8s.io/remediate-machine"
 
 
 def add_health_check(
@@ -64,6 +65,8 @@ def _check_machine(world: ClusterState, check: HealthCheckRecord, machine: Machi
 
 
 def _seconds_until_unhealthy(world: ClusterState, check: HealthCheckRecord, machine: MachineRecord) -> float:
+    if _REMEDIATE_MACHINE in machine.annotations:
+        return 0
     if machine.has_condition("NodeReady"):
         return math.inf
     if machine.has_node_ref:

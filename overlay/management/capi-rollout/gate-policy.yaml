@@ -164,54 +164,22 @@ spec:
       // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
       || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
       && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)
-  - name: conditions
-    expression: "oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([]))"
   - name: remediatesWorker
     expression: |-
       // A MachineSet sets this reason just before it deletes an unhealthy Machine, and another once it is outdated.
       request.userInfo.username.matches('^system:serviceaccount:.+:capi-manager$') && variables.pools.exists(pool, pool.startsWith('MachineSet/'))
-      && variables.conditions.exists(c,
+      && oldObject.?status.?v1beta2.?conditions.orValue(oldObject.?status.?conditions.orValue([])).exists(c,
         c.type == 'OwnerRemediated' && c.status == 'False' && c.?reason.orValue('') == 'MachineDeleting')
-  - name: records
-    expression: "params.?status.?replacements.orValue({})"
-  - name: neverReady
-    expression: |-
-      // The worker has no Node, or its Node's state has not changed since a run saw that it had never been Ready.
-      // Without a run, the Machine must never have been Available, and the state must be as old as the Node.
-      !variables.records.exists(name, variables.records[name].?successor.orValue('') == oldObject.metadata.name
-        && variables.records[name].?wasReady.orValue(false))
-      && (!oldObject.?status.?nodeRef.hasValue() || variables.conditions.exists(c, c.type == 'NodeReady' && c.status != 'True'
-        && (variables.records.exists(name, variables.records[name].?successor.orValue('') == oldObject.metadata.name
-            && variables.records[name].?nodeChangedAt.orValue('') == c.lastTransitionTime)
-          || oldObject.status.?phase.orValue('') == 'Running' && has(oldObject.status.lastUpdated)
-          && timestamp(c.lastTransitionTime) <= timestamp(oldObject.status.lastUpdated) + duration('10s')
-          && variables.conditions.exists(a, a.type == 'Available' && a.status == 'False'
-            && [timestamp(a.lastTransitionTime) - timestamp(oldObject.metadata.creationTimestamp)]
-              .exists(age, age >= duration('-10s') && age <= duration('10s'))))))
-  - name: hasPendingPermit
-    expression: |-
-      // A permit need not have a record yet. A used one stays listed, so it counts only if it outlived the worker's health.
-      params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (!has(p.expiresAt) || variables.conditions
-        .exists(c, c.type == 'OwnerRemediated' && timestamp(c.lastTransitionTime) <= timestamp(p.expiresAt))))
-  - name: mayHaveLastCopy
-    expression: |-
-      // A run has listed the worker, or another machine's copies may be missing. They are back once a record is checked.
-      // Those of a listed worker may be missing too.
-      oldObject.metadata.name in params.?status.?lastCopies.orValue([])
-      || !variables.neverReady && (variables.hasPendingPermit || size(params.?status.?lastCopies.orValue([])) > 0
-      || variables.records.exists(name,
-        !(variables.records[name].?checked.orValue(false) && has(variables.records[name].availableAt))))
   - name: isReleased
     expression: |-
-      // The worker's pool is exempt, or it or the cluster has an override or has been released.
-      ['MachineDeployment/' + oldObject.metadata.?labels[?'cluster.x-k8s.io/deployment-name'].orValue('')].exists(pool,
-        (variables.cluster + '/workers/' + pool.split('/')[1]) in variables.exempt
-        || [pool, 'Cluster/' + variables.cluster].exists(key,
-          key in variables.opened || key in params.?status.?released.orValue([])))
-  - name: isPermittedWorker
+      // The worker's pool is exempt or is being deleted, or it or the cluster has an override.
+      oldObject.metadata.uid in params.?status.?released.orValue([]) || ('Cluster/' + variables.cluster) in variables.opened
+      || [oldObject.metadata.?labels[?'cluster.x-k8s.io/deployment-name'].orValue('')].exists(pool,
+        (variables.cluster + '/workers/' + pool) in variables.exempt || ('MachineDeployment/' + pool) in variables.opened)
+  - name: isScaledAway
     expression: |-
-      // A run has permitted a scale-down that takes this worker. That DELETE looks like the health check's.
-      oldObject.metadata.name in variables.records && !has(variables.records[oldObject.metadata.name].departedAt)
+      // A run has permitted a scale-down that takes this worker.
+      params.?status.?replacements[?oldObject.metadata.name].optMap(record, !has(record.departedAt)).orValue(false)
       && params.?status.?permits.orValue([]).exists(p, !has(p.revokedAt) && (p.kind + '/' + p.name) in variables.pools)
   - name: leavesEtcd
     expression: |-
@@ -284,16 +252,17 @@ spec:
         // A permit stays as it is, or is revoked. It stays listed, because a run must still reckon with a late write.
         && new.?permits.orValue([]).all(p, has(p.revokedAt) || p in old.?permits.orValue([]))
         && old.?permits.orValue([]).all(p, new.?permits.orValue([]).exists(kept, kept.uid == p.uid))
-        // The other fields hold machines, or decide what a run permits. A release only ends the hold of a health check.
-        && (old.map(key, key) + new.map(key, key)).all(key, key in ['overrides', 'permits', 'overrideHistory', 'released']
+        // The other fields hold machines, or decide what a run permits. The last two say what the backstop has seen.
+        && (old.map(key, key) + new.map(key, key)).all(key,
+          key in ['overrides', 'permits', 'overrideHistory', 'released', 'rebuilt']
           || key in old && key in new && old[key] == new[key])))
-    message: the backstop may only remove overrides, revoke permits and release health checks
+    message: the backstop may only remove overrides, revoke permits and note what it has seen
     reason: Invalid
   - expression: |-
-      // A health check may not delete a worker that could have the last copy of some data. A person may.
-      request.operation != 'DELETE' || !variables.remediatesWorker || !variables.mayHaveLastCopy
-      || variables.isReleased || variables.isPermittedWorker || size(variables.permits) > 0
-    message: "held by capi-rollout: this worker may have the last copy of some data. Bring it back, or else delete it yourself once its data exists elsewhere"
+      // A health check needs a permit to delete a worker that has had a Node. A person does not.
+      request.operation != 'DELETE' || !variables.remediatesWorker || !oldObject.?status.?nodeRef.hasValue()
+      || size(variables.permits) > 0 || variables.isReleased || variables.isScaledAway
+    message: "held by capi-rollout until a run permits deleting this unhealthy worker. Next: capi-rollout explain"
     reason: Forbidden
   - expression: |-
       // A provider that removes a control-plane machine by deleting it needs a permit. People and health checks do not.

@@ -26,7 +26,6 @@ from tests.support.gate.polls import (
     permit,
     record,
     sets,
-    with_gate,
     with_machine,
     with_snapshot,
 )
@@ -105,9 +104,45 @@ def test_named_machine_alone_gets_a_go_ahead_which_counts_like_a_permit(new, nam
 )
 def test_named_worker_that_is_down_with_a_last_copy_needs_the_word(workers, listed, word, is_refused) -> None:
     poll = make_poll(w=workers, replaceMachine="w-2", repairMachines=word)
-    gate = poll.snapshot.gate
-    poll = with_gate(poll, replace(gate, records=replace(gate.records, last_copy_names=frozenset({listed}))))
-    assert ("named" in violated_invariants(poll, go_ahead("w-2"))) is is_refused
+    assert ("named" in violated_invariants(poll, go_ahead("w-2"), [listed])) is is_refused
+
+
+DEAD = "new+broken new new"
+FOR_A_HEALTH_CHECK = {"repair": True, "workflowName": "capi-homelab-mhc-0123456789ab"}
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        ({"w": DEAD}, set()),
+        ({"w": DEAD, "cp": OLD, "windows": "22:00 2h", "pools": "control-plane"}, set()),
+        ({"w": DEAD, **FOR_A_HEALTH_CHECK}, set()),
+        ({"w": "old+broken old old"}, {"target"}),
+        ({"w": "new+broken new+broken new"}, {"data"}),
+        ({"w": DEAD, "cp": "new+broken new new"}, {"data"}),
+        ({"w": DEAD, "x": OLD, "permits": [OTHER_POOL]}, {"order"}),
+        ({"w": DEAD, "cp": OLD, "permits": [permit("cp-1", revoked=10)]}, {"order"}),
+        ({"cp": OLD, **FOR_A_HEALTH_CHECK}, set()),
+        ({"windows": "22:00 2h", **FOR_A_HEALTH_CHECK}, {"window"}),
+        ({"x": "new+hostless new new"}, {"budget"}),
+    ],
+)
+def test_worker_that_a_health_check_wants_deleted_goes_alone(state, expected) -> None:
+    poll = with_machine(make_poll(**state), "w-1", is_remediation_due=True)
+    assert violated_invariants(poll, permit("w-1")) == expected
+
+
+def test_data_of_a_listed_last_copy_is_not_given_to_a_health_check() -> None:
+    poll = with_machine(make_poll(w=DEAD), "w-1", is_remediation_due=True)
+    assert violated_invariants(poll, permit("w-1"), ["w-1"]) == {"data"}
+
+
+def test_target_that_no_health_check_wants_deleted_is_named_in_no_permit() -> None:
+    assert violated(permit("w-1"), w=DEAD) == {"target"}
+
+
+def test_target_of_the_backstops_repair_run_is_never_an_outdated_machine() -> None:
+    assert violated(WORKER, w="old+broken old old", **FOR_A_HEALTH_CHECK) == {"target"}
 
 
 def test_target_of_a_permit_must_belong_to_a_pool() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.kube.errors import Malformed
-from guards.kube.permits import format_timestamp, parse_replacement_records, serialize_replacement_records
+from guards.kube.permits import format_timestamp, parse_gate, parse_replacement_records, serialize_replacement_records
 from tests.support.core.builders import CP, WORKERS
 from tests.support.gate.builders import CP_KEY, WORKERS_KEY, ago, opened, succeeded
 
@@ -52,9 +52,25 @@ def with_entry(**changes: Any) -> dict[str, Any]:
 
 def test_replacement_records_are_written_to_the_rollout_permit_without_empty_fields() -> None:
     written = serialize_replacement_records(RECORDS)
-    assert written == STATUS | {"workloads": {}, "lastCopies": [], "released": []}  # each clears what was stored
+    assert written == STATUS | {
+        "workloads": {},
+        "failures": {},
+        "released": [],
+        "rebuilt": [],
+    }  # each clears a key
     assert type(written["replacements"]["cp-1"]["cause"]) is str
     assert format_timestamp(None) is None
+
+
+def test_failure_streaks_and_what_the_backstop_has_seen_survive_a_write() -> None:
+    streak = {"machine": "w-4", "since": "2026-01-01T12:00:00Z", "successors": 1}
+    status = {"failures": {WORKERS_KEY: streak}, "released": ["uid-w-1"], "rebuilt": ["w-1/w-4"]}
+    assert serialize_replacement_records(parse_replacement_records({"status": status})).items() >= status.items()
+
+
+def test_last_copies_that_an_earlier_format_repeated_from_the_lease_are_dropped() -> None:
+    stored = {"kind": "RolloutPermit", "metadata": {"name": "p"}, "status": {"lastCopies": ["w-1"], "run": "argo/a"}}
+    assert parse_gate(stored).raw_object["status"] == {"run": "argo/a"}
 
 
 def test_replacement_records_are_parsed_from_the_rollout_permit_status() -> None:

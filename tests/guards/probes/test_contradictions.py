@@ -30,6 +30,9 @@ class WithoutHosts(Stored):
         return super().list(kind, *arguments)
 
 
+ON_KUBEADM = {"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "kubeadm"}}
+
+
 @pytest.fixture
 def probed(monkeypatch):
     """Return a function that evaluates an entry whose system has data on one machine."""
@@ -114,10 +117,11 @@ def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, o
         ({"max_remediations": 2, "remediate": "reboot-delete"}, ["remediation"]),
         ({"max_remediations": 2, "remediate": "reboot-delete", "cp": OLD}, ["remediation"]),
         ({"max_remediations": 2, "remediate": "reboot"}, []),
-        ({"health_checks": (MachineHealthCheck("all", None, ("w-1", "w-2")),)}, ["health-check/all"]),
-        ({"health_checks": (MachineHealthCheck("stateless", None, ("w-1",)),)}, []),
+        ({"health_checks": (MachineHealthCheck("all", None, ("w-1", "w-2")),)}, []),
+        ({**ON_KUBEADM, "health_checks": (MachineHealthCheck("all", None, ("cp-1",)),)}, ["health-check/all"]),
+        ({**ON_KUBEADM, "health_checks": (MachineHealthCheck("stateless", None, ("cp-2",)),)}, []),
         ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "talos"}}, ["cloudnativepg/drain"]),
-        ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "kubeadm"}}, []),
+        (ON_KUBEADM, []),
     ],
 )
 def test_removal_that_skips_a_safeguard_warns_once_and_holds_nothing(probed, state, expected):

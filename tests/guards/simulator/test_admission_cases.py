@@ -9,7 +9,7 @@ from guards.kube.errors import Invalid
 from guards.simulator import LAB, Simulation
 from guards.simulator.controllers.deployments import machine_sets_of
 from guards.simulator.records import Condition, MachineRecord, MachineSetRecord
-from tests.support.admission.case import DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
+from tests.support.admission.case import CHANGED, DESIRED, Case, Delete, Scale, Start, Status, Subject, with_uid
 from tests.support.admission.table import ADMITTED, REJECTED
 from tests.support.simulator import permit_edits, strict
 
@@ -22,14 +22,12 @@ def record_of(world: Simulation, subject: Subject) -> MachineRecord | MachineSet
     if subject.kind == "MachineSet":
         return replace(machine_sets_of(world, pool)[0], status=subject.counts, **common)
     machine = world.machines(pool)[0]
-    created_at, conditions = machine.created_at.isoformat(), {}
+    since, conditions = datetime.fromisoformat(CHANGED), {}
     for kind, status in subject.conditions.items():
-        since = datetime.fromisoformat(subject.changed_at(kind, created_at))
         conditions[kind] = Condition(status, subject.reasons.get(kind, "Test"), "", since)
     if subject.is_worker:
-        found_at = datetime.fromisoformat(subject.node_found_at(created_at))
         owner = replace(machine.owner, name=subject.owner[1])
-        common |= {"owner": owner, "node_seen": subject.node and subject.name, "node_seen_at": found_at}
+        common |= {"owner": owner, "node_seen": subject.name if subject.has_node else ""}
     return replace(machine, conditions=conditions, **common)
 
 

@@ -190,7 +190,6 @@ class Disturber:
         """A MachineHealthCheck may not wipe a worker while the copies of a machine that a run removed are missing."""
         if not is_remediation_due(machine) or machine.name in self.recorder.deleted_by_hand:
             return
-        self.recorder.deleted_by_hand.add(machine.name)  # like a person, it needs no permit
         self.last_event = self.cluster.seconds
         self.recorder.note(f"disturbance: remediation deletes {machine.name}")
         state = self.recorder.history.states[-1]

@@ -7,6 +7,7 @@
 5. A stop holds. `stop_judges` has that rule.
 6. Scaling the control plane releases no worker commit. `worker_judge` has that rule.
 7. A pool that `--pool` has left waits for a person. `pool_judge` has that rule.
+8. A MachineHealthCheck's deletion needs no request, and changes none. `health_check_judge` has its rule.
 """
 
 import re
@@ -14,6 +15,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from guards.shared.naming import STOP_AFTER_MACHINE
+from tests.rollouts.unattended.health_check_judge import HealthCheckJudge, is_for_a_health_check
 from tests.rollouts.unattended.pool_judge import PoolJudge
 from tests.rollouts.unattended.stop_judges import PEOPLE, StopJudge, covers, is_no_rollout
 from tests.rollouts.unattended.worker_judge import WorkerJudge
@@ -41,6 +43,7 @@ class RequestJudge:
         self.stops = StopJudge(site)
         self.workers = WorkerJudge(site)
         self.pools = PoolJudge(site)
+        self.health_checks = HealthCheckJudge(site)
         self.new_changes: set[str] = set()
         """The pools with a commit or a rotation for which no run has begun."""
         self.has_new_commit = False
@@ -98,6 +101,8 @@ class RequestJudge:
             return
         specs = {name: spec for name, spec in self.specs().items() if covers(run, self.site.pool(name))}
         self.allowed[run.name] = {}
+        if run.creator == "backstop" and run.parameters.repair:
+            return  # it is allowed no pool's spec
         if run.creator == "backstop":
             assert not run.parameters.acknowledges, "the backstop acknowledges a failure"
         if run.record.annotations.get(STOP_AFTER_MACHINE) == run.name:
@@ -155,6 +160,9 @@ class RequestJudge:
             self._waits_since, self.last_change = None, site.seconds
             if "run" in grant.entry:  # a go-ahead; the `Judge` has compared it with the run's machine
                 self.stops.check(grant)
+                continue
+            if is_for_a_health_check(grant):
+                assert all(site.machine(name) is None or site.machine(name).up_to_date for name in grant.machines)
                 continue
             name, allowed = grant.pool.name, self.allowed.get(grant.run, {})
             is_own_control_plane = name == "cp" and name in allowed  # its newest spec is followed without a trigger too

@@ -51,20 +51,12 @@ class Subject:
     deleting: bool = False
     reasons: dict[str, str] = field(default_factory=dict)
     """The reasons of those conditions that need one."""
-    node: str = ""
-    """What became of a worker's Node: `failed` after its service, `never Ready`, or nothing if it has none."""
+    has_node: bool = False
 
     @property
     def is_worker(self) -> bool:
         """Whether it is a Machine of the pool `workers`."""
         return self.owner[0] == "MachineSet"
-
-    def changed_at(self, condition: str, created_at: str) -> str:
-        """Return the transition time of a condition."""
-        return created_at if self.node == "never Ready" and condition in ("NodeReady", "Available") else CHANGED
-
-    def node_found_at(self, created_at: str) -> str:
-        return created_at if self.node == "never Ready" else "2025-01-01T00:00:00Z"
 
 
 BEFORE, CHANGED, AFTER = (f"2026-01-01T00:00:0{second}Z" for second in range(3))

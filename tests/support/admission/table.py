@@ -418,74 +418,62 @@ for _exempt in ("workers", "cp"):
 # A MachineHealthCheck has a worker deleted.
 
 
-def _worker(name: str = "dead", reason: str = "MachineDeleting", node: str = "failed", **more: object) -> Subject:
+def _worker(name: str = "dead", reason: str = "MachineDeleting", **more: object) -> Subject:
     conditions = dict.fromkeys(("HealthCheckSucceeded", "OwnerRemediated", "NodeReady", "Available"), "False")
-    reasons = {"OwnerRemediated": reason}
-    return machine(name, ("MachineSet", "a"), conditions=conditions, reasons=reasons, node=node, **more)
+    more = {"has_node": True} | more
+    return machine(name, ("MachineSet", "a"), conditions=conditions, reasons={"OwnerRemediated": reason}, **more)
 
 
 def _replacing(name: str = "old", **fields: object) -> Object:
     return {"replacements": {name: {"pool": "workers/workers", "openedAt": THEN} | fields}}
 
 
-DEAD, NO_NODE, UNBORN = _worker(), _worker("no-node", node=""), _worker("unborn", node="never Ready")
-REPLACING, LAST_COPY = _replacing(departedAt=THEN), {"lastCopies": ["dead"]}
-_OTHER_SET = permit("MachineSet", name="other", uid="other")
+DEAD = _worker()
 _OWN_SET = permit("MachineSet", uid="other")
 _add(
     REJECTED,
     {
-        "open replacement": Case(DEAD, Delete(), REPLACING),
-        "replacement in the control plane": Case(DEAD, Delete(), _replacing(pool="control-plane")),
-        "record of an unused permit": Case(DEAD, Delete(), _replacing()),
-        "permit without a record": Case(DEAD, Delete(), _OTHER_SET),
-        "permit in time, without a record": Case(DEAD, Delete(), permit("Machine", uid="other", expiresAt=LATER)),
-        "checked, but the successor is down": Case(DEAD, Delete(), _replacing(checked=True)),
-        "last copy": Case(DEAD, Delete(), LAST_COPY),
-        "another worker has a last copy": Case(DEAD, Delete(), {"lastCopies": ["other"]}),
-        "last copy that has lost its nodeRef": Case(NO_NODE, Delete(), {"lastCopies": ["no-node"]}),
-        "successor that was Ready": Case(DEAD, Delete(), _replacing(successor="dead", wasReady=True)),
-        "successor that no run saw Ready": Case(DEAD, Delete(), _replacing(successor="dead", nodeChangedAt=BEFORE)),
-        "successor that only looks new": Case(UNBORN, Delete(), _replacing(successor="unborn", wasReady=True)),
-        "another pool is open": Case(DEAD, Delete(), REPLACING | override("MachineDeployment/other")),
-        "its set may shrink": Case(DEAD, Delete(), REPLACING | override("MachineSet/a", generation=1, floor=2)),
-        "another pool is released": Case(DEAD, Delete(), LAST_COPY | {"released": ["MachineDeployment/other"]}),
-        "exempt control plane": Case(DEAD, Delete(), REPLACING, Installation(COMMUNITY, "cp")),
-        "permit for another worker of its set": Case(DEAD, Delete(), _replacing() | _OWN_SET),
-        "its permit is revoked": Case(
+        "no permit": Case(DEAD, Delete()),
+        "permit for another worker": Case(DEAD, Delete(), permit("Machine", uid="other")),
+        "revoked permit": Case(DEAD, Delete(), permit("Machine", revokedAt=THEN)),
+        "go-ahead": Case(DEAD, Delete(), GO_AHEAD),
+        "another pool is open": Case(DEAD, Delete(), override("MachineDeployment/other")),
+        "override that only expires": Case(DEAD, Delete(), override("MachineDeployment/workers", expiresAt=LATER)),
+        "its set may shrink": Case(DEAD, Delete(), override("MachineSet/a", generation=1, floor=2)),
+        "another worker is released": Case(DEAD, Delete(), {"released": ["other"]}),
+        "releases by name": Case(DEAD, Delete(), {"released": ["Cluster/a", "MachineDeployment/workers"]}),
+        "exempt control plane": Case(DEAD, Delete(), on=Installation(COMMUNITY, "cp")),
+        "scale-down of another worker of its set": Case(DEAD, Delete(), _replacing() | _OWN_SET),
+        "scale-down of another set": Case(
+            DEAD, Delete(), _replacing("dead") | permit("MachineSet", name="other", uid="other")
+        ),
+        "revoked scale-down": Case(
             DEAD, Delete(), _replacing("dead") | permit("MachineSet", uid="other", revokedAt=THEN)
         ),
     },
     "health check: ",
-    says="held by capi-rollout: this worker may have the last copy",
+    says="held by capi-rollout until a run permits deleting this unhealthy worker",
 )
 _add(
     ADMITTED,
     {
-        "no rollout": Case(DEAD, Delete()),
-        "never Ready, beside a last copy": Case(UNBORN, Delete(), {"lastCopies": ["other"]}),
-        "revoked permit": Case(DEAD, Delete(), permit("Machine", uid="other", revokedAt=THEN)),
-        "permit that expired before the failure": Case(DEAD, Delete(), permit("Machine", uid="other", expiresAt=THEN)),
-        "only workloads are awaited": Case(DEAD, Delete(), _replacing(checked=True, availableAt=THEN)),
-        "no Node": Case(NO_NODE, Delete(), REPLACING),
-        "never Ready": Case(UNBORN, Delete(), REPLACING),
-        "a run saw it never Ready": Case(DEAD, Delete(), _replacing(successor="dead", nodeChangedAt=CHANGED)),
-        "by hand": Case(DEAD, Delete(by_provider=False), REPLACING | LAST_COPY),
-        "rollout of an outdated set": Case(_worker("outdated", "CannotBeRemediated"), Delete(), REPLACING),
-        "healthy worker": Case(machine("healthy", ("MachineSet", "a"), node="failed"), Delete(), REPLACING),
-        "permitted scale-down": Case(DEAD, Delete(), _replacing("dead") | _OWN_SET | LAST_COPY),
-        "open pool": Case(DEAD, Delete(), LAST_COPY | OPEN_POOL),
+        "permit": Case(DEAD, Delete(), permit("Machine")),
+        "no Node": Case(_worker("no-node", has_node=False), Delete()),
+        "by hand": Case(DEAD, Delete(by_provider=False)),
+        "rollout of an outdated set": Case(_worker("outdated", "CannotBeRemediated"), Delete()),
+        "healthy worker": Case(machine("healthy", ("MachineSet", "a"), has_node=True), Delete()),
+        "permitted scale-down": Case(DEAD, Delete(), _replacing("dead") | _OWN_SET),
+        "open pool": Case(DEAD, Delete(), OPEN_POOL),
         "pool that is open until removed": Case(
-            DEAD, Delete(), LAST_COPY | override("MachineDeployment/workers", expiresAt=LATER, untilRemoved=True)
+            DEAD, Delete(), override("MachineDeployment/workers", expiresAt=LATER, untilRemoved=True)
         ),
-        "open cluster": Case(DEAD, Delete(), LAST_COPY | OPEN_CLUSTER),
-        "machine override": Case(DEAD, Delete(), LAST_COPY | override("Machine/dead")),
-        "released pool": Case(DEAD, Delete(), LAST_COPY | {"released": ["MachineDeployment/workers"]}),
-        "released cluster": Case(DEAD, Delete(), REPLACING | LAST_COPY | {"released": ["Cluster/a"]}),
-        "exempt pool": Case(DEAD, Delete(), REPLACING | LAST_COPY, Installation(COMMUNITY, "workers")),
-        "watch mode": Case(_worker("unwatched", cluster="watched"), Delete(), REPLACING),
+        "open cluster": Case(DEAD, Delete(), OPEN_CLUSTER),
+        "machine override": Case(DEAD, Delete(), override("Machine/dead")),
+        "its pool is being deleted": Case(DEAD, Delete(), {"released": ["$UID"]}),
+        "exempt pool": Case(DEAD, Delete(), on=Installation(COMMUNITY, "workers")),
+        "watch mode": Case(_worker("unwatched", cluster="watched"), Delete()),
         "kubeadm's control plane": Case(
-            hooked("kubeadm", "remediating", **_health("False", "False")), Delete(), REPLACING, Installation("kubeadm")
+            hooked("kubeadm", "remediating", **_health("False", "False")), Delete(), on=Installation("kubeadm")
         ),
     },
     "health check: ",

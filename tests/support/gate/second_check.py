@@ -11,11 +11,13 @@ from guards.shared.preconditions import PER_MACHINE_PROBES, Probe
 from tests.support.gate.polls import pool_of, with_snapshot
 
 
-def violated_invariants(poll, new) -> set[str]:
+def violated_invariants(poll, new, last_copies=()) -> set[str]:
     """Return the invariants that the permit `new` violates beside those that the poll's gate has."""
     gate = replace(poll.snapshot.gate, permits=(*poll.snapshot.gate.permits, new))
     is_automatic = poll.run_state.workflow.is_automatic
-    found = find_permit_violations(poll.snapshot, poll.parameters, gate, new, is_automatic=is_automatic)
+    found = find_permit_violations(
+        poll.snapshot, poll.parameters, gate, new, is_automatic=is_automatic, last_copy_names=frozenset(last_copies)
+    )
     return {each.invariant for each in found}
 
 

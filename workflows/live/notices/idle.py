@@ -117,8 +117,9 @@ def _inspect_owed(owed_name: str) -> Remedy:
 
 
 def _held_plans(poll: Poll) -> list[PoolGatePlan]:
-    """Return the pending removals of each pool that the gate is blocking now."""
-    return [pool_plan for pool_plan in plan(poll) if admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD]
+    """Return the pending removals of each pool whose rollout the gate is blocking now."""
+    rollouts = [pool_plan for pool_plan in plan(poll) if not pool_plan.is_for_health_check]
+    return [pool_plan for pool_plan in rollouts if admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD]
 
 
 def _held_rollout_notice(

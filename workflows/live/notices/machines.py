@@ -64,10 +64,9 @@ def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def held_worker_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn of the workers that the gate keeps from their MachineHealthCheck."""
+    """Warn of the machines that stay although they fail their MachineHealthCheck."""
     for finding in held_worker_findings(situation.poll, active=bool(situation.active_run)):
-        impact = "It is up to date, so no rollout replaces it."
-        yield notice_from_finding(Level.WARNING, finding, machine=finding.machine, impact=impact)
+        yield notice_from_finding(Level.WARNING, finding, machine=finding.machine)
 
 
 def last_copy_notices(situation: Situation) -> Iterator[Insight]:

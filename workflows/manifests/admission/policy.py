@@ -100,11 +100,7 @@ def _build_validations(run_namespace: str, namespace: str) -> list[Manifest]:
         ),
         dict(validations.NO_LATE_RENEWAL),
         withdrawal.build_validation(run_namespace),
-        {
-            "expression": health_checks.WORKER_KEEPS_ITS_DATA,
-            "message": health_checks.HELD_MESSAGE,
-            "reason": "Forbidden",
-        },
+        dict(health_checks.UNHEALTHY_WORKER_NEEDS_PERMIT),
         permit_rule(control_planes.DELETE_NEEDS_PERMIT, "removing this control-plane machine", Scope.ALL),
         dict(control_planes.NOT_BORN_LEAVING),
     ]

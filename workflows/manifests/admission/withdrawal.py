@@ -14,8 +14,9 @@ _ONLY_WITHDRAWS = """\
   // A permit stays as it is, or is revoked. It stays listed, because a run must still reckon with a late write.
   && new.?permits.orValue([]).all(p, has(p.revokedAt) || p in old.?permits.orValue([]))
   && old.?permits.orValue([]).all(p, new.?permits.orValue([]).exists(kept, kept.uid == p.uid))
-  // The other fields hold machines, or decide what a run permits. A release only ends the hold of a health check.
-  && (old.map(key, key) + new.map(key, key)).all(key, key in ['overrides', 'permits', 'overrideHistory', 'released']
+  // The other fields hold machines, or decide what a run permits. The last two say what the backstop has seen.
+  && (old.map(key, key) + new.map(key, key)).all(key,
+    key in ['overrides', 'permits', 'overrideHistory', 'released', 'rebuilt']
     || key in old && key in new && old[key] == new[key])))"""
 
 
@@ -25,5 +26,5 @@ def build_validation(run_namespace: str) -> Manifest:
 // The backstop may only take permissions away.
 request.userInfo.username != 'system:serviceaccount:{run_namespace}:{BACKSTOP_NAME}'
 || request.kind.kind != '{ROLLOUT_PERMIT.name}' || {_ONLY_WITHDRAWS}"""
-    message = "the backstop may only remove overrides, revoke permits and release health checks"
+    message = "the backstop may only remove overrides, revoke permits and note what it has seen"
     return {"expression": expression, "message": message, "reason": "Invalid"}

@@ -71,7 +71,7 @@ def _is_failing(poll: Poll, record: Replacement) -> bool:
 
 def goes_again(poll: Poll, pool: Pool, removal: Removal) -> bool:
     """Return whether a person has asked for the removal, and it can take only machines of this rollout."""
-    if removal.permit.go_ahead_of and pool.scope is Scope.WORKERS:
+    if removal.is_for_health_check or (removal.permit.go_ahead_of and pool.scope is Scope.WORKERS):
         return False  # its successor gets the same spec, which cures nothing
     return _takes_only_released(poll, pool, removal) and _has_a_person_asked(poll, pool)
 

@@ -13,12 +13,13 @@ from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_broken, ready_condition_age
 from guards.core.gate.machines.last_copies import (
     RECOVERY_PERIOD,
+    describe_last_copy,
     has_recovered,
     last_copy_names,
     remaining_recovery_time,
 )
 from guards.core.gate.machines.removals import Removal, is_named_retry, removal_candidates
-from guards.core.model import Machine, Pool
+from guards.core.model import Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
@@ -54,8 +55,3 @@ def recovery_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
             reason = f"{machine.name} is back, and must stay Ready for {format_duration(RECOVERY_PERIOD)}"
             until = poll.snapshot.server_time + time_left if time_left else None
             yield Wait("recovery", reason, detail="it may hold the last copy of some data", until=until)
-
-
-def describe_last_copy(machine: Machine) -> str:
-    """Return the message that explains why this machine may hold a last copy."""
-    return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"

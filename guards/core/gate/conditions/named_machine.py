@@ -6,10 +6,10 @@ preflight and every poll until the deletion ask for the refusals, so a change in
 
 from collections.abc import Iterator
 
-from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.accounting import is_gate_open, living_machines_in_set, usable_permits
 from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.named import (
     is_on_delete,
     machine_to_delete,

@@ -10,16 +10,14 @@ A finding of the rule `order` only makes the run wait. With the rule `repair`, a
 from collections.abc import Iterable, Iterator
 
 from guards.core.gate.conditions.data_safety import machines_with_data
-from guards.core.gate.conditions.last_copy_rules import describe_last_copy
 from guards.core.gate.conditions.priority import removal_queue
 from guards.core.gate.machines.accounting import find_permitted_set
 from guards.core.gate.machines.damage import (
     damaged_uids,
     machines_in_transition,
-    recorded_last_copies,
     repair_candidates,
 )
-from guards.core.gate.machines.last_copies import down_machines_with_data, last_copy_names, may_hold_data_reason
+from guards.core.gate.machines.last_copies import down_machines_with_data, name_required_reason
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, holds_no_data, removal_candidates
 from guards.core.gate.machines.requests import predict_scale_downs
@@ -207,24 +205,6 @@ def choose_machines_to_repair(poll: Poll, pool: Pool, removal: Removal) -> list[
     preferred = without_data or allowed
     down_long_enough = [machine for machine in preferred if not _may_come_back(poll, machine)]
     return down_long_enough or preferred
-
-
-def name_required_reason(poll: Poll, machine: Machine) -> str:
-    """Return why the machine goes only if the operator names it, or "" if it needs no name."""
-    if holds_no_data(poll, machine):
-        # The machine seems never to have been in service, but other evidence can still point to data on its disks.
-        if reason := may_hold_data_reason(poll, machine):
-            return reason
-        if machine in recorded_last_copies(poll):
-            return describe_last_copy(machine)
-        return ""
-
-    down = down_machines_with_data(poll)
-    if len(down) > 1:
-        return f"{names_with_verb(down)} down together, so one of them may hold the last copy of some data"
-    if machine.name in last_copy_names(poll):
-        return describe_last_copy(machine)
-    return ""
 
 
 def _alternatives_finding(

@@ -18,6 +18,7 @@ from guards.core.gate.conditions.unfilled_replicas import unfilled_replica_holds
 from guards.core.gate.conditions.windows import window_holds
 from guards.core.gate.holds.authority import operator_stop_holds, out_of_scope_holds, unknown_health_holds
 from guards.core.gate.holds.budget import availability_loss_holds, budget_holds, one_machine_per_pool_holds
+from guards.core.gate.holds.health_checks import behind_health_check_holds, health_check_turn_holds
 from guards.core.gate.holds.order import rollout_order_holds, template_change_holds
 from guards.core.gate.holds.quorum import quorum_holds
 from guards.core.gate.holds.replacements import open_replacement_holds
@@ -28,7 +29,7 @@ from guards.core.verdict import Finding
 
 
 def _repair_run_holds(request: PermitRequest) -> Iterator[Finding]:
-    if not request.poll.parameters.repair:
+    if not request.poll.parameters.repair or request.removal.is_for_health_check:
         return
     yield from repair_holds(request.poll, request.pool, request.removal)
     earlier = [removal for _, removal in request.allowed_removals_ahead if removal.machines]
@@ -78,6 +79,7 @@ FIRST: tuple[Hold, ...] = (
     operator_stop_holds,
     unknown_health_holds,
     _under_maintenance,
+    behind_health_check_holds,
     _repair_run_holds,
     quorum_holds,
     availability_loss_holds,
@@ -113,6 +115,21 @@ BY_LOSS: Mapping[Loss, tuple[Hold, ...]] = {
     Loss.HEALTHY: _IN_TURN,
 }
 """The further holds that apply to a removal, by the state of the machine that it takes."""
+_FOR_A_WORKER_THAT_IS_UP: tuple[Hold, ...] = (
+    health_check_turn_holds,
+    _no_successor,
+    one_machine_per_pool_holds,
+    budget_holds,
+    open_replacement_holds,
+    _no_usable_window,
+)
+FOR_A_HEALTH_CHECK: Mapping[Loss, tuple[Hold, ...]] = {
+    Loss.NOTHING: (health_check_turn_holds, _no_successor),
+    Loss.BROKEN: (health_check_turn_holds, _no_successor, open_replacement_holds),
+    Loss.DEGRADED: _FOR_A_WORKER_THAT_IS_UP,
+    Loss.HEALTHY: _FOR_A_WORKER_THAT_IS_UP,
+}
+"""What applies in place of `BY_LOSS` to a MachineHealthCheck's deletion, in every kind of run."""
 NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (rollout_order_holds, one_machine_per_pool_holds, budget_holds)
 """The holds that `_repair_run_holds` replaces."""
 NOT_FOR_A_GO_AHEAD: tuple[Hold, ...] = (_no_successor, _possible_last_copy)
@@ -125,6 +142,11 @@ LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 def find_holds(request: PermitRequest) -> Iterator[Finding]:
     """Yield the reasons to withhold the permit, the most important first."""
     loss = request.removal.loss
+    if request.removal.is_for_health_check:
+        for hold in (*FIRST, *FOR_A_HEALTH_CHECK[loss], *LAST):
+            yield from hold(request)
+        return
+
     if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):
         loss = Loss.DEGRADED  # beside another replacement, a broken machine waits for its turn
     for hold in (*FIRST, *BY_LOSS[loss], *LAST):

@@ -30,15 +30,16 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("gate", gate.not_found_message, remedies=(commands.CHECK_INSTALLATION,))
     if pool.ungated_reason:
         yield Finding("gate", pool.ungated_reason)
-    if is_gate_open(poll.snapshot, pool):
+    if is_gate_open(poll.snapshot, pool) and not request.removal.is_for_health_check:  # few overrides admit a DELETE
         state = "exempt" if pool.is_exempt else "open"
         yield Finding("override", f"the pool is {state} and rolls without permits")
-    if pool.unsupported_strategy_reason:  # the predictions hold only for maxSurge 0 and maxUnavailable 1
+    if pool.unsupported_strategy_reason and not request.removal.is_for_health_check:
+        # The predictions hold only for maxSurge 0 and maxUnavailable 1.
         fix_strategy = strategy_remedy(f"correct the strategy of {pool}")
         yield Finding("strategy", pool.unsupported_strategy_reason, remedies=(fix_strategy,))
-    if is_covered_by_override(poll, request.removal.permit):
+    if is_covered_by_override(poll, request.removal.permit) and not request.removal.is_for_health_check:
         yield Finding("override", "an operator has permitted it")
-    if not poll.covers(pool):
+    if not poll.covers(pool) and not request.removal.is_for_health_check:
         # A failure repeats this remedy, and must not offer the spec that has failed to a pool that was left out.
         remedies = () if pool in poll.unnamed_pools else (new_run_remedy(_submit_with(poll, pool)),)
         yield Finding("scope", "not in this run's scope", remedies=remedies)
@@ -60,11 +61,12 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("hold", f"annotation {HOLD_ANNOTATION} is {cluster.hold_annotation!r}", remedies=remedies)
 
     is_named = any(machine.name in poll.parameters.repair_machines for machine in request.removal.machines)
-    if poll.is_stopped(request.pool) and not is_named:
+    is_rollout = not (is_named or request.removal.is_for_health_check)
+    if poll.is_stopped(request.pool) and is_rollout:
         remedy = continue_remedy(commands.submit_after_stop(poll))
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
-    if poll.is_unrequested(request.pool) and not is_named:
+    if poll.is_unrequested(request.pool) and is_rollout:
         why = "the edit that started this run replaces no control-plane machine"
         if request.pool.name in poll.run_state.workflow.left_pool_names:
             why = "a run with --pool has left it out"

@@ -62,14 +62,14 @@ def _control_plane_goes_first(request: PermitRequest) -> Iterator[Finding]:
 
     if precedes_control_plane(poll, pool, removal):
         # The control plane may be waiting for this worker. So the worker goes first, once that has settled.
-        yield from _unsettled_control_plane_holds(poll)
+        yield from unsettled_control_plane_holds(poll)
         return
 
     yield from control_plane_run_holds(poll)
     control_planes = poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     if any(_has_work_left(poll, control_plane) for control_plane in control_planes):
         yield Finding("order", "the control plane goes first")
-    yield from _unsettled_control_plane_holds(poll)
+    yield from unsettled_control_plane_holds(poll)
     yield from unfinished_control_plane_holds(poll)
 
 
@@ -98,7 +98,7 @@ def _has_work_left(poll: Poll, pool: Pool) -> bool:
     return bool(predict_removals(poll, pool) or count_worst_case_down(poll, pool) or pool.pending_upgrade_message)
 
 
-def _unsettled_control_plane_holds(poll: Poll) -> Iterator[Finding]:
+def unsettled_control_plane_holds(poll: Poll) -> Iterator[Finding]:
     """Yield why the control plane has not settled: a machine is missing, unhealthy, leaving or being updated."""
     for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         machine_count = len(poll.snapshot.machines_in_pool(pool))

@@ -16,7 +16,6 @@ from guards.core.gate.conditions.data_safety import (
     find_blocking_replacements,
     find_competing_replacements,
     machines_with_data,
-    max_open_replacements,
 )
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
@@ -25,7 +24,12 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.machines.roster import find_record_pool, pool_key_of
-from guards.core.gate.replacements.records import has_data_safeguards, open_replacements, other_replacements
+from guards.core.gate.replacements.records import (
+    has_data_safeguards,
+    max_open_replacements,
+    open_replacements,
+    other_replacements,
+)
 from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
 from guards.core.wording import commands

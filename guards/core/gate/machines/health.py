@@ -7,7 +7,7 @@ minute. A machine that is down is "broken" if its Node has failed for longer tha
 
 from datetime import datetime, timedelta
 
-from guards.core.model import Machine, Pool
+from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import (
     UPDATE_SETTLE_TIME,
     Poll,
@@ -65,8 +65,26 @@ def is_down(machine: Machine, poll: Poll) -> bool:
 
 
 def is_broken(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine's Node has not been Ready for `repairAfter`."""
-    return is_down(machine, poll) and _node_downtime(machine, poll) >= poll.parameters.repair_after
+    """Return whether the machine's Node has not been Ready for `repairAfter`, or for a health check's own timeout."""
+    if not is_down(machine, poll):
+        return False
+    downtime = _node_downtime(machine, poll)
+    return downtime >= poll.parameters.repair_after or (bool(downtime) and is_due(machine))
+
+
+def is_due(machine: Machine) -> bool:
+    """Return whether Cluster API tries to delete the machine for a MachineHealthCheck, and would keep its spec."""
+    is_marked = machine.is_remediation_due and machine.remediation_requested_at is not None
+    return is_marked and machine.scope is Scope.WORKERS and not (machine.outdated_reasons or machine.deleting_since)
+
+
+def due_machines(snapshot: Snapshot) -> tuple[tuple[Pool, Machine], ...]:
+    """Return the machines that are due, each with its pool."""
+    return snapshot.memoize(_find_due_machines)
+
+
+def _find_due_machines(snapshot: Snapshot) -> tuple[tuple[Pool, Machine], ...]:
+    return tuple((pool, each) for pool in snapshot.pools for each in snapshot.machines_in_pool(pool) if is_due(each))
 
 
 def is_degraded(machine: Machine, poll: Poll) -> bool:

@@ -1,80 +1,110 @@
-"""Decide what the RolloutPermit tells the admission policy about the workers that a MachineHealthCheck may delete.
+"""The machines that a MachineHealthCheck has marked, and those of them that only a person may give up.
 
-The policy holds such a deletion while a replacement is open, or a worker may hold a last copy: a second one that
-fails is down together with it. The policy cannot read the Lease, so a run copies those workers' names to the
-RolloutPermit, in the same write as the records.
+A health check only *marks* a Machine. Once its owner tries to delete it, it is *due*, and the admission policy rejects
+that until a permit names it. `conditions.health_checks` chooses the one that may get the permit.
 
-Nor can it see that a hold has lost its purpose, because a pool is being deleted or the cluster has recovered since the
-last run. A *release* says so. It leaves the records and the names as they are, and a run's next write replaces it.
+The policy cannot see that a pool or the Cluster is being deleted, and those DELETEs look the same. So the RolloutPermit
+lists the due workers of such pools as *released*.
 """
 
-from guards.core.gate.machines.accounting import active_overrides, gate_of, usable_permits
-from guards.core.gate.machines.damage import recorded_last_copies
-from guards.core.gate.machines.health import never_had_a_node
-from guards.core.gate.machines.last_copies import has_recovered
+from collections.abc import Mapping
+from datetime import timedelta
+
+from guards.core.gate.machines.accounting import active_overrides, gate_of, is_permit_for, outstanding_permits
+from guards.core.gate.machines.health import is_down, is_due
+from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
+from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
-from guards.core.replacements import ReplacementRecords
+from guards.core.replacements import FailureStreak
+from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
+from guards.shared.canary import pool_key
+
+MAX_FAILED_SUCCESSORS = 2
+"""After so many in a row, the host or the spec is at fault, and another wipe would not help."""
+_PROBATION = timedelta(days=1)
+"""A successor that has worked for longer than this has not failed as a successor."""
 
 
-def last_copy_workers(poll: Poll) -> frozenset[str]:
-    """Return the names of the workers that the run has recorded as possible last copies."""
-    return frozenset(machine.name for machine in recorded_last_copies(poll) if machine.scope is Scope.WORKERS)
-
-
-def cluster_target(poll: Poll) -> str:
-    """Return the release of all of the cluster's workers."""
-    return f"Cluster/{poll.snapshot.cluster.name}"
-
-
-def _pool_target(pool: Pool) -> str:
-    return f"{pool.kind}/{pool.name}"
-
-
-def deleting_targets(poll: Poll) -> frozenset[str]:
-    """Return the releases for a Cluster or pools that are being deleted, whose DELETEs look like a health check's."""
-    if poll.snapshot.cluster.deleting:
-        return frozenset({cluster_target(poll)})
-    return frozenset(_pool_target(pool) for pool in poll.snapshot.pools_in_scope(Scope.WORKERS) if pool.deleting)
-
-
-def holds_any_worker(records: ReplacementRecords) -> bool:
-    """Return whether these records hold a MachineHealthCheck, unless there is a release."""
-    return bool(records.last_copy_names) or not all(record.awaits_only_workloads for record in records.replacements)
-
-
-def are_workers_at_rest(poll: Poll) -> bool:
-    """Return whether no machine is about to go, and each worker that may have data has been available for a while."""
-    workers = poll.snapshot.machines_in_scope(Scope.WORKERS)
-    have_recovered = all(never_had_a_node(worker) or has_recovered(poll, worker) for worker in workers)
-    return have_recovered and not usable_permits(poll)
-
-
-def held_workers(poll: Poll) -> list[Machine]:
-    """Return the unavailable workers that a MachineHealthCheck selects, and that the gate keeps it from deleting."""
+def released_worker_uids(poll: Poll) -> frozenset[str]:
+    """Return the due workers that go because their pool or the Cluster is being deleted."""
     snapshot = poll.snapshot
-    records = gate_of(snapshot).records
-    if not poll.parameters.enforce or not holds_any_worker(records):
-        return []
+    if snapshot.cluster.deleting:
+        doomed = list(snapshot.machines)
+    else:
+        doomed = [machine for pool in snapshot.pools if pool.deleting for machine in snapshot.machines_in_pool(pool)]
+    return frozenset(each.uid for each in doomed if each.is_remediation_due and each.scope is Scope.WORKERS)
 
-    selected_names = {name for check in snapshot.machine_health_checks for name in check.machine_names}
-    open_targets = records.released_targets | {
-        f"{override.kind}/{override.name}"
-        for override in active_overrides(snapshot)
-        if override.expires_at is None or override.lasts_until_removed  # no other admits a DELETE
-    }
-    held = []
-    for pool in snapshot.pools_in_scope(Scope.WORKERS):
-        if pool.is_exempt or open_targets & {cluster_target(poll), _pool_target(pool)}:
-            continue
-        for worker in exclude_deleting(snapshot.machines_in_pool(pool)):
-            # Cluster API remediates no worker of an outdated MachineSet, and none that is under maintenance.
-            if is_available(worker) or worker.outdated_reasons or worker.maintenance_annotations:
-                continue
-            is_checked = worker.is_remediation_due or worker.name in selected_names
-            if is_checked and (worker.name in records.last_copy_names or not holds_no_data(poll, worker)):
-                held.append(worker)
-    return held
+
+def needs_permit(poll: Poll, pool: Pool | None, machine: Machine) -> bool:
+    """Return whether the gate would reject a health check's deletion of the machine, unless a run permits it."""
+    cluster = poll.snapshot.cluster
+    if not poll.parameters.enforce or machine.scope is not Scope.WORKERS or not machine.node_name:
+        return False
+    if cluster.deleting or machine.deleting_since or (pool and (pool.is_exempt or pool.deleting)):
+        return False
+
+    owners = [("Cluster", cluster.name), *([(pool.kind, pool.name)] if pool else [])]
+    for override in active_overrides(poll.snapshot):
+        admits_deletes = override.expires_at is None or override.lasts_until_removed
+        if admits_deletes and ((override.kind, override.name) in owners or is_permit_for(override.as_permit, machine)):
+            return False
+    return True
+
+
+def reason_to_keep(poll: Poll, pool: Pool, machine: Machine) -> str:
+    """Return why only a person may give up this machine, or "" if a run may permit its deletion."""
+    if not is_available(machine) and (reason := name_required_reason(poll, machine) or _shared_outage(poll, machine)):
+        return reason
+    if (count := _streak_with(poll, pool, machine).successor_count) >= MAX_FAILED_SUCCESSORS:
+        return f"{count} successors in a row have failed in {pool}"
+    return ""
+
+
+def _shared_outage(poll: Poll, machine: Machine) -> str:
+    """Describe the machines that have come back while this one was down, which no run need have seen.
+
+    If they had failed first, their copies lack its last writes.
+    """
+    failed_at = min(filter(None, (machine.node_ready_since, machine.remediation_requested_at)), default=None)
+    if failed_at is None or holds_no_data(poll, machine) or not is_down(machine, poll):
+        return ""
+    older = [other for other in poll.snapshot.machines if other is not machine and other.created_at < failed_at]
+    returned = [other for other in older if other.node_ready_since and other.node_ready_since > failed_at]
+    if with_data := [other for other in returned if not holds_no_data(poll, other)]:
+        return f"it may hold the last copy of some data, because it was down with {join_machine_names(with_data)}"
+    return ""
+
+
+def failure_streaks(poll: Poll) -> Mapping[str, FailureStreak]:
+    """Return the streaks to store, by pool. A machine counts from the moment in which it has its permit."""
+    stored = gate_of(poll.snapshot).records.failure_streaks
+    permits = outstanding_permits(poll.snapshot)
+    streaks = {}
+    for pool in poll.snapshot.pools:
+        key = pool_key(pool.scope, pool.name)
+        if key in stored:
+            streaks[key] = stored[key]
+        for machine in filter(is_due, poll.snapshot.machines_in_pool(pool) if permits else ()):
+            if any(is_permit_for(permit, machine) and not permit.go_ahead_of for permit in permits):
+                streaks[key] = _streak_with(poll, pool, machine)
+    return streaks
+
+
+def _streak_with(poll: Poll, pool: Pool, failed: Machine) -> FailureStreak:
+    """Return the pool's streak once this machine has failed. A new machine that works has ended any earlier one."""
+    now = poll.snapshot.server_time
+    if (failed.remediation_requested_at or now) - failed.created_at >= _PROBATION:
+        return FailureStreak(failed.name, since=now)
+
+    streak = gate_of(poll.snapshot).records.failure_streaks.get(pool_key(pool.scope, pool.name))
+    others = [other for other in exclude_deleting(poll.snapshot.machines_in_pool(pool)) if other is not failed]
+    if streak is None or any(is_available(other) and other.created_at >= streak.since for other in others):
+        is_successor = any(record.successor_name == failed.name for record in tracked_records(poll).replacements)
+        return FailureStreak(failed.name, since=now, successor_count=int(is_successor))
+
+    is_next_successor = failed.name != streak.machine_name and failed.created_at >= streak.since
+    return FailureStreak(failed.name, streak.since, streak.successor_count + is_next_successor)

@@ -33,6 +33,7 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_available, is_ready, is_state_unknown, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
+from guards.core.wording.phrases import names_with_verb
 from guards.parameters import Scope
 from guards.shared.speed import replace
 from guards.shared.storage import Disks
@@ -137,7 +138,9 @@ def _returned_just_before_run(poll: Poll, machine: Machine, record: Replacement)
 
 def _unconfirmed_records(poll: Poll) -> list[Replacement]:
     """Return the replacements after which copies may still be missing."""
-    return [record for record in tracked_records(poll).replacements if not record.awaits_only_workloads]
+    rebuilt_keys = gate_of(poll.snapshot).records.rebuilt_keys
+    records = tracked_records(poll).replacements
+    return [record for record in records if not (record.awaits_only_workloads or record.key in rebuilt_keys)]
 
 
 def record_damage(poll: Poll) -> RunState:
@@ -170,6 +173,29 @@ def down_machines_with_data(poll: Poll) -> list[Machine]:
     """Return the unavailable machines that may hold data, including those that are being deleted."""
     down = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_in_service(machine, poll)]
     return [machine for machine in down if not holds_no_data(poll, machine) or may_hold_data_reason(poll, machine)]
+
+
+def name_required_reason(poll: Poll, machine: Machine) -> str:
+    """Return why the machine goes only if the operator names it, or "" if it needs no name."""
+    if holds_no_data(poll, machine):
+        # The machine seems never to have been in service, but other evidence can still point to data on its disks.
+        if reason := may_hold_data_reason(poll, machine):
+            return reason
+        if machine in recorded_last_copies(poll):
+            return describe_last_copy(machine)
+        return ""
+
+    down = down_machines_with_data(poll)
+    if len(down) > 1:
+        return f"{names_with_verb(down)} down together, so one of them may hold the last copy of some data"
+    if machine.name in last_copy_names(poll):
+        return describe_last_copy(machine)
+    return ""
+
+
+def describe_last_copy(machine: Machine) -> str:
+    """Return the message that explains why this machine may hold a last copy."""
+    return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
 
 
 def may_hold_data_reason(poll: Poll, machine: Machine) -> str:

@@ -7,7 +7,7 @@ submitted the run deletes the Machine. Cluster API then creates the successor, a
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.health import due_machines, is_down
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
@@ -136,11 +136,12 @@ def with_successor_version(pool: Pool, machine: Machine) -> Pool:
 def precondition_view(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     """Return the snapshot for the preconditions, which concern the outdated machines and their pools' templates.
 
-    In a run with `--replace`, only the named machine is outdated in it, goes first, and is not updated in place.
+    In a run with `--replace`, only the named machine is outdated in it, goes first, and is not updated in place. In any
+    other run, the machines that a MachineHealthCheck wants deleted are outdated too.
     """
     name = parameters.replace_machine
     if not name:
-        return snapshot
+        return _with_due_machines_outdated(snapshot, alone=parameters.serves_health_check)
     pools = []
     for pool in snapshot.pools:
         machine_sets = tuple(replace(each, is_outdated=False, updates_in_place=False) for each in pool.machine_sets)
@@ -149,3 +150,23 @@ def precondition_view(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
         pools.append(replace(viewed, machine_sets=machine_sets))
     machines = [replace(each, outdated_reasons=("named",) if each.name == name else ()) for each in snapshot.machines]
     return replace(snapshot, pools=tuple(pools), machines=tuple(machines))
+
+
+def _with_due_machines_outdated(snapshot: Snapshot, *, alone: bool) -> Snapshot:
+    """Return the snapshot in which the due machines are outdated, and with `alone` nothing else is."""
+    due_uids = {machine.uid for _, machine in due_machines(snapshot)}
+    if not (due_uids or alone):
+        return snapshot
+
+    def viewed(machine: Machine) -> Machine:
+        if machine.uid in due_uids:
+            return replace(machine, outdated_reasons=("unhealthy",))
+        return replace(machine, outdated_reasons=()) if alone else machine
+
+    pools = snapshot.pools
+    if alone:
+        pools = tuple(
+            replace(pool, machine_sets=tuple(replace(each, is_outdated=False) for each in pool.machine_sets))
+            for pool in pools
+        )
+    return replace(snapshot, pools=pools, machines=tuple(map(viewed, snapshot.machines)))

@@ -8,6 +8,7 @@ holds no data, so none of them concerns it.
 from collections.abc import Collection, Iterable, Iterator
 
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
@@ -134,7 +135,10 @@ def machines_to_wipe(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that this rollout or a scale-down that needs a permit may wipe."""
     if poll.parameters.kind is RunKind.REPLACE:
         return [machine for machine in poll.snapshot.machines_in_pool(pool) if machine is machine_to_delete(poll)]
-    next_uids: set[str] = set()
+    due = list(filter(is_due, poll.snapshot.machines_in_pool(pool)))
+    if poll.parameters.serves_health_check:
+        return due
+    next_uids = {machine.uid for machine in due}
     for removal in predict_removals(poll, pool):
         next_uids.update(machine.uid for machine in removal_candidates(poll, pool, removal))
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))

@@ -23,14 +23,10 @@ the message "... is open, and waits for ...".
 
 from collections.abc import Collection, Iterator
 
-from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
-from guards.core.gate.machines.health_checks import (
-    are_workers_at_rest,
-    cluster_target,
-    deleting_targets,
-    holds_any_worker,
-    last_copy_workers,
-)
+from guards.core.gate.machines.accounting import gate_of, machines_pending_removal, usable_permits
+from guards.core.gate.machines.health import never_had_a_node
+from guards.core.gate.machines.health_checks import failure_streaks, released_worker_uids
+from guards.core.gate.machines.last_copies import has_recovered
 from guards.core.gate.machines.removals import is_retried
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.machines.tracking import open_record, tracked_records
@@ -49,7 +45,7 @@ from guards.core.gate.replacements.hooks import after_hook_waits, are_after_hook
 from guards.core.gate.replacements.rollout_machines import with_rollout_machines
 from guards.core.gate.replacements.soak import replacement_soak_waits, soak_time
 from guards.core.model import Machine
-from guards.core.poll import Poll
+from guards.core.poll import Poll, max_unavailable_in
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.verdict import Wait
 from guards.parameters import Scope
@@ -125,21 +121,26 @@ def current_records(poll: Poll) -> ReplacementRecords:
     if not poll.parameters.enforce:
         return records
     records = with_rollout_machines(poll, with_cluster_baseline(poll, with_passed_records(poll, records, closed)))
-    return replace(records, last_copy_names=last_copy_workers(poll), released_targets=deleting_targets(poll))
+    open_keys = {record.key for record in records.replacements}
+    return replace(
+        records,
+        failure_streaks=failure_streaks(poll),
+        released_uids=released_worker_uids(poll),
+        rebuilt_keys=gate_of(poll.snapshot).records.rebuilt_keys & open_keys,
+    )
 
 
-def releases_without_a_run(poll: Poll) -> frozenset[str]:
-    """Return the releases to store while no run is active. A cluster that has recovered stays released.
+def rebuilt_keys_without_a_run(poll: Poll) -> frozenset[str]:
+    """Return the replacements whose copies are known to be back, while no run is there to close their records.
 
-    Otherwise the records of a run that ended early would hold every MachineHealthCheck until the next rollout.
+    Otherwise each machine that fails after a stop, however much later, would count as down during a rebuild.
     """
-    stored = gate_of(poll.snapshot).records
-    if not holds_any_worker(stored) or cluster_target(poll) in stored.released_targets:
-        return stored.released_targets
-    are_copies_back = all(record.awaits_only_workloads for record in open_replacements(poll))
-    if are_copies_back and are_workers_at_rest(poll):
-        return frozenset({cluster_target(poll)})
-    return deleting_targets(poll)
+    started = [record for record in tracked_records(poll).replacements if record.removal_started_at]
+    keys = {record.key for record in started}
+    machines = poll.snapshot.machines
+    if usable_permits(poll) or not all(never_had_a_node(each) or has_recovered(poll, each) for each in machines):
+        return gate_of(poll.snapshot).records.rebuilt_keys & keys
+    return frozenset(keys - {record.key for record in open_replacements(poll) if not record.awaits_only_workloads})
 
 
 def _compute_records(poll: Poll) -> tuple[ReplacementRecords, list[Replacement]]:
@@ -258,6 +259,14 @@ def _waits_for_any_of(record: Replacement, machine_names: Collection[str]) -> bo
 def needs_run_to_complete(poll: Poll, record: Replacement) -> bool:
     """Return whether the replacement waits for more than an available successor, so that only a run completes it."""
     return has_data_safeguards(poll, record.pool_key) or needs_workload_comparison(poll, record)
+
+
+def max_open_replacements(poll: Poll, *scopes: Scope) -> int:
+    """Return how many replacements may be open in `scopes`: their budget, or 1 with hooks and in a repair run."""
+    has_hooks = any(has_machine_hooks(poll, key) for key in poll.parameters.hooks)
+    if has_hooks or poll.is_repairing:
+        return 1
+    return max_unavailable_in(poll, *scopes)
 
 
 def has_data_safeguards(poll: Poll, pool_key: str) -> bool:

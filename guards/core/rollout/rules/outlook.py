@@ -24,7 +24,7 @@ def has_repairs(poll: Poll) -> bool:
     hook is ready to run, or if an outdated machine is not Ready.
     """
     for pool_plan in plan(poll):
-        if not poll.covers(pool_plan.pool):
+        if not poll.covers(pool_plan.pool) and not pool_plan.is_for_health_check:
             continue
         if any(removal.keeps_availability for removal in pool_plan.removals):
             return True
@@ -46,9 +46,12 @@ def has_permits_or_hooks_left(poll: Poll) -> bool:
 
 
 def scopes_with_work(poll: Poll) -> set[Scope]:
-    """Return the scopes in which a machine is still to be replaced or removed, or a replacement is open."""
+    """Return the scopes in which a machine is still to be replaced or removed, or a replacement is open.
+
+    A MachineHealthCheck's deletion does not count, because it must not justify a run that rolls out.
+    """
     scopes: set[Scope] = {pool.scope for pool in poll.pools if is_outdated(poll.snapshot, pool)}
-    scopes.update(pool_plan.pool.scope for pool_plan in plan(poll))
+    scopes.update(pool_plan.pool.scope for pool_plan in plan(poll) if not pool_plan.is_for_health_check)
     scopes.update(record.scope for record in open_replacements(poll) if record.removal_started_at)
     return scopes
 

@@ -16,7 +16,7 @@ from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.health import is_down, is_due
 from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.named import machine_to_delete
 from guards.core.gate.machines.order import exclude_deleting
@@ -35,6 +35,7 @@ from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
 from guards.core.wording.phrases import join_machine_names, names_with_verb, with_causes
+from guards.core.wording.remedies.held_workers import kept_machine_findings
 from guards.core.wording.remedies.other_runs import is_over_budget, simulate_next_run
 from guards.core.wording.remedies.stopped_pools import with_stop_warnings
 from guards.core.wording.remedies.suggest import suggest_remedies
@@ -76,9 +77,15 @@ def _has_failed(poll: Poll, machine: Machine) -> bool:
     milestone = poll.run_state.milestones.get(machine.uid)
     was_ready = milestone is not None and milestone.was_ready
     is_starting = not was_ready and may_be_starting(machine, poll)
-    if is_starting or is_ready(machine):
+    if is_starting or is_ready(machine) or _is_left_to_its_health_check(poll, machine):
         return False
     return is_down(machine, poll) and not holds_no_data(poll, machine)
+
+
+def _is_left_to_its_health_check(poll: Poll, machine: Machine) -> bool:
+    """Return whether this is the backstop's run, and the machine is the one that it is for, or its successor."""
+    is_successor = any(record.successor_name == machine.name for record in open_replacements(poll))
+    return poll.parameters.serves_health_check and (is_successor or is_due(machine))
 
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
@@ -111,6 +118,9 @@ def operator_needed_finding(poll: Poll) -> Finding | None:
     # The workers' step comes last, so its permits include those of the control plane.
     if permits_to_grant(poll, Scope.WORKERS) or usable_permits(poll):
         return None
+    if poll.parameters.serves_health_check and not plan(poll) and not has_running_hooks(poll):
+        for finding in kept_machine_findings(poll):
+            return finding
     for wait in poll.run_state.waits:
         if wait.rule == "deadlock":  # the step has already been found idle with work left
             return _with_repair_remedies(poll, Finding(wait.rule, wait.reason))

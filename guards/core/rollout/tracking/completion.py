@@ -12,8 +12,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
 
+from guards.core.gate.conditions.health_checks import health_check_removal
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.damage import damaged_uids, machines_in_transition
+from guards.core.gate.machines.health import due_machines
 from guards.core.gate.machines.named import named_machine, named_pool
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.machines.outdated import outdated_machines_in, pending_topology_change
@@ -44,6 +46,7 @@ _MAX_REASONS_LENGTH = 640  # split among the machines that it names
 
 def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     """Return what this run still has to do in `scopes`. For a repair run, that is only the repairs."""
+    scopes = tuple(scopes)
     if poll.parameters.kind is RunKind.REPLACE:
         return _replacement_left(poll, scopes)
     if poll.parameters.kind is RunKind.REPAIR:
@@ -51,7 +54,16 @@ def describe_work_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
     skipped_uids = {pool.uid for pool in poll.skipped_pools}
     pools = [pool for pool in pools_in_order(poll) if pool not in poll.unnamed_pools]
     order = sorted(pools, key=lambda pool: pool.uid in skipped_uids)
-    return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order))
+    return truncate_pool_list(describe_unfinished(poll.snapshot, scopes, order)) or _health_check_left(poll, scopes)
+
+
+def _health_check_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:
+    """Describe a MachineHealthCheck's deletion of a machine that is up, whose pool looks finished."""
+    return [
+        f"{pool}: {removal} has failed its MachineHealthCheck"
+        for pool, _ in due_machines(poll.snapshot)
+        if pool.scope in scopes and (removal := health_check_removal(poll, pool))
+    ]
 
 
 def _replacement_left(poll: Poll, scopes: Iterable[Scope]) -> list[str]:

@@ -23,6 +23,8 @@ def is_replacing(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool has machines to replace, or had some earlier in this run."""
     if poll.parameters.kind is RunKind.REPLACE:
         return pool == named_pool(poll)
+    if poll.parameters.serves_health_check:
+        return False
     pool_pin = poll.run_state.pinned_pools.get(pool.uid)
     was_replacing = pool_pin is not None and not pool_pin.is_idle
     return _has_old_machines(poll.snapshot, pool) or was_replacing

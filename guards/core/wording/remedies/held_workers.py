@@ -1,44 +1,105 @@
-"""Tell an operator about the workers that the gate keeps from their MachineHealthCheck.
+"""Tell an operator about the machines that a MachineHealthCheck has marked, and that stay all the same.
 
-Such a worker is up to date, so no rollout replaces it. A person must bring it back or give it up.
+A machine is *kept* if no run may permit its deletion, so that a person must bring it back or give it up. Otherwise it
+only waits for a run, or Cluster API does not try to delete it.
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
+from itertools import islice
 
-from guards.core.gate.machines.health_checks import held_workers
-from guards.core.model import Machine
-from guards.core.poll import Poll
+from guards.core.gate.conditions.health_checks import build_health_check_removal
+from guards.core.gate.conditions.windows import is_outside_windows
+from guards.core.gate.machines.health import is_due
+from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep
+from guards.core.gate.machines.removals import Loss
+from guards.core.model import Machine, Pool
+from guards.core.poll import Poll, is_available, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.remedies.replace_runs import removal_remedies
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy
 
-_MAX_NAMED_WORKERS = 2  # which keeps a message within Argo's limit
+_MAX_NAMED_MACHINES = 2  # which keeps a message within Argo's limit
+_OWNER_DELAY = timedelta(minutes=2)  # a MachineSet that is going to delete a marked Machine has tried that by then
 
 
 def held_worker_findings(poll: Poll, *, active: bool = False) -> Iterator[Finding]:
-    """Yield the workers that have failed, and that their MachineHealthCheck will not be allowed to delete."""
-    failed = [worker for worker in held_workers(poll) if worker.is_remediation_due or worker.is_kubelet_unresponsive]
-    return (_finding(poll, worker, active=active) for worker in failed[:_MAX_NAMED_WORKERS])
+    """Yield all that concerns a failed machine and its MachineHealthCheck, even before that has marked it."""
+    selected_names = {name for check in poll.snapshot.machine_health_checks for name in check.machine_names}
+    findings = []
+    for pool, machine in _machines_needing_permits(poll):
+        if machine.remediation_requested_at:
+            findings.append(_describe_marked(poll, pool, machine, active=active))
+        elif pool and machine.name in selected_names and _will_be_due(machine):
+            findings.append(_describe_kept(poll, pool, machine, active=active))
+    return islice(filter(None, findings), _MAX_NAMED_MACHINES)
 
 
 def rejected_remediation_findings(poll: Poll, *, active: bool = False) -> Iterator[Finding]:
-    """Yield only those that Cluster API already tries to delete, so that a reboot pages nobody."""
-    due = [worker for worker in held_workers(poll) if worker.is_remediation_due]
-    return (_finding(poll, worker, active=active) for worker in due[:_MAX_NAMED_WORKERS])
+    """Yield only the machines that are marked already, so that a reboot pages nobody."""
+    marked = (entry for entry in _machines_needing_permits(poll) if entry[1].remediation_requested_at)
+    findings = (_describe_marked(poll, pool, machine, active=active) for pool, machine in marked)
+    return islice(filter(None, findings), _MAX_NAMED_MACHINES)
 
 
-def _finding(poll: Poll, worker: Machine, *, active: bool) -> Finding:
-    bring_back = inspection_remedy(f"bring {worker.name} back", commands.describe_machines(poll, worker))
+def kept_machine_findings(poll: Poll) -> Iterator[Finding]:
+    """Yield the machines that Cluster API tries to delete, and for which no run may grant the permit."""
+    due = ((pool, machine) for pool, machine in _machines_needing_permits(poll) if pool and is_due(machine))
+    return filter(None, (_describe_kept(poll, pool, machine, active=False) for pool, machine in due))
+
+
+def _machines_needing_permits(poll: Poll) -> Iterator[tuple[Pool | None, Machine]]:
+    """Yield the machines that are marked or down, with their pools, if the gate would hold their deletion."""
+    snapshot = poll.snapshot
+    for machine in snapshot.machines:
+        if machine.remediation_requested_at or machine.is_kubelet_unresponsive:
+            pool = next((pool for pool in snapshot.pools if machine in snapshot.machines_in_pool(pool)), None)
+            if needs_permit(poll, pool, machine) and not machine.maintenance_annotations:
+                yield pool, machine
+
+
+def _will_be_due(machine: Machine) -> bool:
+    return machine.is_kubelet_unresponsive and not machine.outdated_reasons
+
+
+def _describe_marked(poll: Poll, pool: Pool | None, machine: Machine, *, active: bool) -> Finding | None:
+    """Return why the marked machine stays. None while a run, a window or Cluster API itself will see to it."""
+    failed = "has failed its MachineHealthCheck"
+    if pool is None:
+        return _finding(poll, machine, f"{failed}, but {machine.orphan_reason}, so no run permits that", active=active)
+    if not is_due(machine):
+        is_recent = timestamp_age(machine.remediation_requested_at or poll.now, poll) < _OWNER_DELAY
+        if is_recent or (active and machine.outdated_reasons):
+            return None
+        why = "it is outdated, and leaves that to the rollout" if machine.outdated_reasons else "it has put that off"
+        return _finding(poll, machine, f"{failed}, but Cluster API does not try to delete it: {why}", active=active)
+
+    if kept := _describe_kept(poll, pool, machine, active=active):
+        return kept
+    is_up = build_health_check_removal(poll, machine).loss > Loss.BROKEN
+    if active or (is_up and is_outside_windows(poll, pool)):
+        return None
+    override = commands.override_remedy(poll, machine, f"if no run can start, let {machine.name} go without any check")
+    return _finding(poll, machine, f"{failed}, and only a run permits its deletion", override, active=False)
+
+
+def _describe_kept(poll: Poll, pool: Pool, machine: Machine, *, active: bool) -> Finding | None:
+    reason = reason_to_keep(poll, pool, machine)
+    text = f"stays although its MachineHealthCheck would delete it: {reason}"
+    return _finding(poll, machine, text, active=active) if reason else None
+
+
+def _finding(poll: Poll, machine: Machine, text: str, *last_resorts: Remedy, active: bool) -> Finding:
+    first_step = f"see why {machine.name} has failed" if is_available(machine) else f"bring {machine.name} back"
     delete = Remedy(
-        f"once the data of {worker.name} exists elsewhere, delete it",
-        commands.delete_machine(poll, worker.name),
+        f"once the data of {machine.name} exists elsewhere, delete it",
+        commands.delete_machine(poll, machine.name),
         Risk.DATA,
     )
-    return Finding(
-        "held-worker",
-        "is down and may hold the last copy of some data, so the gate keeps its MachineHealthCheck from deleting it",
-        subject=f"Machine {worker.name}",
-        remedies=(bring_back, *removal_remedies(poll, worker, delete, active=active)),
-        key=worker.uid,
+    remedies = (
+        inspection_remedy(first_step, commands.describe_machines(poll, machine)),
+        *removal_remedies(poll, machine, delete, active=active),
+        *last_resorts,
     )
+    return Finding("held-worker", text, subject=f"Machine {machine.name}", remedies=remedies, key=machine.uid)

@@ -33,6 +33,8 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
     """Return the poll as a new run with these parameters would see it. It has no waits."""
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
     defaults = {"scope": scope, "pools": (), "repair": False, "repair_machines": (), "acknowledge": False}
+    if poll.parameters.serves_health_check:
+        defaults["workflow_name"] = ""  # a person's repair run would take more than this one does
     # The run after one with --replace finishes that machine, unless the caller asks for another kind of run.
     named_machine = poll.run_state.named_machine
     if parameters.keys() - {"scope"}:

@@ -10,10 +10,9 @@ combination of these steps, and `simulate_attempt` applies it to a copy of the p
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from guards.core.gate.conditions.repairs import name_required_reason
 from guards.core.gate.machines.accounting import scale_down_needs_permit
 from guards.core.gate.machines.health import never_had_a_node
-from guards.core.gate.machines.last_copies import down_machines_with_data
+from guards.core.gate.machines.last_copies import down_machines_with_data, name_required_reason
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.roster import pool_key_of

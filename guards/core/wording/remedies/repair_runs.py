@@ -12,12 +12,11 @@ operator has already named with `--machine` (`named_machines`) are preferred.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.gate.conditions.data_safety import max_open_replacements
 from guards.core.gate.machines.accounting import gate_of, scale_down_needs_permit
 from guards.core.gate.machines.health import DOWN_AFTER, is_down
 from guards.core.gate.machines.order import exclude_deleting, pools_in_order
 from guards.core.gate.machines.removals import holds_no_data
-from guards.core.gate.replacements.records import open_replacements
+from guards.core.gate.replacements.records import max_open_replacements, open_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from guards.core.gate.conditions.workloads import is_baseline_unreadable
-from guards.core.gate.machines.health import is_down
+from guards.core.gate.machines.health import due_machines, is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.gate.preconditions.blocking import is_precondition_wait
@@ -90,6 +90,9 @@ def _describe_start(poll: Poll) -> str:
     """Say what the run replaces, which a stopped pool is no part of. Empty until a rollout is under way."""
     if poll.parameters.kind is RunKind.REPLACE:
         return f"This run {describe_replacement(poll)}."
+    if poll.parameters.serves_health_check:
+        names = join_truncated(machine.name for _, machine in due_machines(poll.snapshot))
+        return f"This run replaces only what has failed its MachineHealthCheck: {names}." if names else ""
     rolling = unpaused_rolling_pools(poll.snapshot)
     if not rolling:
         return ""

@@ -103,6 +103,7 @@ def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> N
             was_node_never_ready=True,
             teardown=parsed.teardown,
             node_ready_since=CREATED,
+            remediation_requested_at=CREATED,
             remediation_blocked_reasons=(
                 "it carries the annotation cluster.x-k8s.io/delete-machine",
                 "its condition OwnerRemediated is False: a MachineHealthCheck is remediating it",

@@ -7,7 +7,7 @@ import pytest
 from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from guards.simulator.controllers.health_checks import add_health_check
-from tests.support.rollouts.harness import Cluster, W, pages
+from tests.support.rollouts.harness import LEASE, Cluster, W, pages
 from tests.support.rollouts.kubelets import Connected, lease
 from tests.support.rollouts.watched import WatchedRun
 from tests.support.simulator import permit_edits
@@ -215,4 +215,4 @@ def test_a_worker_that_was_only_silent_during_a_replacement_is_not_kept_afterwar
     cluster.schedule_when(lambda: len(cluster.removed) == 2, lambda: cluster.mute.add("w-3"))
     cluster.after(600, cluster.mute.clear)
     cluster.run(scope="workers").succeeded()
-    assert "lastCopies" not in permit_edits.status(cluster)
+    assert not cluster.find("Lease", LEASE).annotations.get("capi-rollout/last-copies")

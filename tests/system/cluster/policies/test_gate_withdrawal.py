@@ -33,10 +33,11 @@ WITHDRAWALS = {
     "remove an override": {"overrides": ENDLESS},
     "remove all overrides": {"overrides": None},
     "revoke a permit": {"permits": [GRANTED | {"revokedAt": THEN}, REVOKED]},
-    "release the health checks": {"released": ["Cluster/a"]},
+    "release the workers of a deleted pool": {"released": ["1"]},
+    "note that copies are back": {"rebuilt": ["w-1/w-4"]},
 }
 GRANTS = {
-    "change the last copies": {"lastCopies": ["w-2"]},
+    "change a streak of failures": {"failures": {"workers/workers": {"machine": "w-2", "since": THEN}}},
     "add an override": {"overrides": EXPIRED | override("Cluster/a")["overrides"]},
     "extend an override": override("Machine/a", expiresAt=LATER, untilRemoved=True),
     "take the end from an override": override("Machine/a"),

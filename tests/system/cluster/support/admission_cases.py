@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.support.admission.case import (
+    CHANGED,
     COMMUNITY,
     LEAVING,
     TOUCH,
@@ -96,12 +97,11 @@ def _existing(gate: Gate, subject: Subject) -> Object:
     status: Object = dict(subject.counts)
     if "readyReplicas" in status:
         status["deprecated"] = {"v1beta1": {"readyReplicas": 3}}  # v1beta1 counts differently
-    created_at = gate.must("GET", path_of(body))["metadata"]["creationTimestamp"]
     for kind, value in subject.conditions.items():
         row = {"type": kind, "status": value, "reason": subject.reasons.get(kind, "Test"), "message": ""}
-        status.setdefault("conditions", []).append(row | {"lastTransitionTime": subject.changed_at(kind, created_at)})
-    if subject.node:
-        status |= {"nodeRef": {"name": "node"}, "phase": "Running", "lastUpdated": subject.node_found_at(created_at)}
+        status.setdefault("conditions", []).append(row | {"lastTransitionTime": CHANGED})
+    if subject.has_node:
+        status["nodeRef"] = {"name": "node"}
     if status:
         gate.must("PATCH", f"{path_of(body)}/status", {"status": status})
     if subject.deleting:

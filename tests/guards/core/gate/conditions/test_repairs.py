@@ -9,9 +9,9 @@ from guards.core.gate.conditions.last_copy_rules import last_copy_holds, recover
 from guards.core.gate.conditions.repairs import (
     choose_machines_to_repair,
     find_scale_down_blockers,
-    name_required_reason,
     repair_holds,
 )
+from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.heartbeats import Heartbeats
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.gate.conditions.data_safety import max_open_replacements
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.gate.replacements.departures import build_departure, with_pending_hooks
 from guards.core.gate.replacements.hooks import (
@@ -14,6 +13,7 @@ from guards.core.gate.replacements.hooks import (
     has_machine_hooks,
     pending_hook_waits,
 )
+from guards.core.gate.replacements.records import max_open_replacements
 from guards.core.gate.replacements.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.replacements import Departure
 from guards.core.rounds import HookRun, Preparation

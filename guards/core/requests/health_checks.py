@@ -1,0 +1,48 @@
+"""Decide whether the backstop starts a run for a machine that a MachineHealthCheck wants deleted.
+
+That run is a repair run which permits nothing else (`Parameters.serves_health_check`). It records no request, so it
+ends no stop, acknowledges no failure, and leaves a rollout that the backstop may continue as it is.
+"""
+
+from guards.core.gate.machines.health import due_machines
+from guards.core.gate.plan import plan
+from guards.core.lease_state import LeaseState
+from guards.core.poll import Poll
+from guards.core.request_record import RequestRecord, fingerprint
+from guards.core.rollout.advance import build_first_poll
+from guards.core.rollout.preflight import preflight
+from guards.core.verdict import Decision
+from guards.parameters import Scope
+from guards.shared.naming import health_check_run_name
+from guards.subcommand_parameters import BackstopStarts
+
+ARGUMENTS = {"scope": Scope.WORKERS.value, "repair": "true"}
+
+
+def name_of_health_check_run(poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts) -> str:
+    """Return the name of the run to start, or "" if none is needed or its preflight would refuse it.
+
+    The name follows from the failure and the date. So a run that has failed or was ended is not repeated on that day.
+    """
+    if starts is BackstopStarts.NOTHING or not due_machines(poll.snapshot):
+        return ""
+    snapshot = poll.snapshot
+    any_name = health_check_run_name(snapshot.cluster.name, fingerprint())
+    parameters = poll.parameters.with_scope(Scope.WORKERS).model_copy(
+        update={"repair": True, "workflow_name": any_name}
+    )
+    run_poll = build_first_poll(snapshot, lease_state, parameters)
+    machines = [machine for turn in plan(run_poll) for removal in turn.removals for machine in removal.machines]
+    if not machines or preflight(run_poll, lease_state, newer_run=None, holder=None).decision is not Decision.ROLL:
+        return ""
+    if snapshot.backup_restore_evidence or (lease_state.run_state and lease_state.run_state.backup_restore_evidence):
+        return ""  # the Lease may lack a last copy that was recorded after the backup
+
+    (machine,) = machines
+    marked_at = machine.remediation_requested_at
+    if record.stop.scopes and record.stopped_at and marked_at and marked_at <= record.stopped_at:
+        return ""  # the person may have stopped just this
+    facts = fingerprint(machine.uid, str(marked_at), f"{snapshot.server_time:%F}")
+    name = health_check_run_name(snapshot.cluster.name, facts)
+    was_deleted = lease_state.last_run is not None and lease_state.last_run.workflow_name == name
+    return "" if was_deleted else name
