@@ -58,8 +58,8 @@ gate-overrides:
   do: Run `capi-rollout gate close`.
 gate-provider:
   means: The gate can hold the control plane. Depending on the [provider](providers.md), that needs a recent release, or
-    the expected ServiceAccount and etcd hook.
-  do: Correct `controlPlaneServiceAccount`. If the provider is too old, [upgrade it](migrating.md#upgrade-the-controllers). **Until then,
+    its etcd hook and a ServiceAccount.
+  do: Follow the message. If the provider is too old, [upgrade it](migrating.md#upgrade-the-controllers). **Until then,
     the control plane may roll out without permits.**
 gates:
   means: If the control-plane provider has the feature gate `InPlaceUpdates` on, Cluster API has it and `RuntimeSDK` on too. Combining

@@ -52,7 +52,8 @@ freed-host:
     `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
-    `verify` also reports a gate that git does not sync together with its pools, and `plan` warns of a pool that becomes exempt.
+    `verify` also reports a gate that git does not sync together with its pools, or that arrives with a change to their machines. `plan` warns of
+    a pool that becomes exempt.
   do: Follow the message, or run `capi-rollout doctor`. With Argo CD, [commit the gate's Applications](gitops.md#argo-cd).
     **Until this is fixed, a change can replace machines without any check.** Pause a rolling pool with `capi-rollout brake`.
 heartbeat:

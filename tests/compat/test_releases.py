@@ -40,6 +40,12 @@ ACCEPTED = {
     "config.stopUntilSubmit: removed",
     "python workflows.Site: lost stopUntilSubmit",
     "python workflows.Site: lost stopUntilSubmit=False",
+    # The gate holds a provider under any ServiceAccount. A migration drops the key.
+    "config.clusters.controlPlaneServiceAccount: removed",
+    "config.controlPlaneServiceAccount: removed",
+    "python workflows.Site.service_account_of: removed",
+    "python workflows.Site: lost controlPlaneServiceAccount",
+    "python workflows.Site: lost controlPlaneServiceAccount=None",
     # No revert is inferred. A migration drops the keys.
     *(
         f"export+enforce CustomResourceDefinition/rolloutpermits.capi-rollout.github.io v1alpha1.status.workloads.{key}: removed"  # noqa: E501

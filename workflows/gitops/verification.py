@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from guards.judge.findings import summarize_unchecked
+from workflows.gitops.changes.new_gates import check_gate_comes_first
 from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.loading import load_tree
 from workflows.gitops.repository.commits import Commit
@@ -178,7 +179,8 @@ def _compare_with_commit(
         if not commit.changed_file_names and not commit.repository.list_untracked_files():
             return _Comparison(since, is_unchanged=True, unexported_configs=frozenset())
         base_tree = _load_base_tree(tree, commit, exclude_patterns, options)
-        findings += _run_rules(tree, [partial(rule, before=base_tree, since=since) for rule in CHANGE_RULES])
+        rules = (*CHANGE_RULES, check_gate_comes_first)
+        findings += _run_rules(tree, [partial(rule, before=base_tree, since=since) for rule in rules])
         unexported_configs = exported.find_unexported_configs(tree, base_tree)
     except CommitUnavailable as error:
         return _Comparison(since, tuple(findings), error=str(error), fetch_command=error.fetch_command)

@@ -1,15 +1,16 @@
 """Read a controller's release, flags, feature gates and ServiceAccount from its Deployment.
 
-Whether the gate can hold a control plane depends on its provider's release, and on the ServiceAccount with which the
-provider deletes Machines. The same functions also read the settings of Argo's workflow controller.
+Whether the gate can hold a control plane depends on its provider's release, and on whether the provider acts as a
+ServiceAccount. The same functions also read the settings of Argo's workflow controller.
 """
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import pairwise
 
 from guards.kube.access import Kind
-from guards.kube.capi.control_planes.adapter import Adapter
+from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
 from guards.kube.errors import Malformed
 from guards.kube.fields import describe_object, get_list, get_str, get_str_list
 from guards.kube.ports import Object
@@ -30,7 +31,7 @@ class ProviderController:
 
     name: str
     version: Version | None  # from the image tag; None if the tag has none, as with `latest`
-    service_account: str  # as which it authenticates, as NAMESPACE/NAME; empty if unknown
+    has_own_credentials: bool = False  # from --kubeconfig, so that the policy may take it for a person
 
 
 def find_provider_deployments(adapter: Adapter, deployments: list[Object], namespace: str) -> list[Object]:
@@ -46,14 +47,19 @@ def find_provider_deployments(adapter: Adapter, deployments: list[Object], names
 
 
 def read_controller(deployment: Object, adapter: Adapter) -> ProviderController:
-    # The account is unknown if a manifest from git omits its namespace, or if --kubeconfig supplies other credentials.
-    has_namespace = bool(get_str(deployment, "metadata", "namespace"))
-    is_account_known = has_namespace and not read_flag(deployment, "kubeconfig", image=adapter.image)
     return ProviderController(
         name=describe_object(deployment),
         version=read_image_version(deployment, adapter.image),
-        service_account=read_service_account(deployment) if is_account_known else "",
+        has_own_credentials=bool(read_flag(deployment, "kubeconfig", image=adapter.image)),
     )
+
+
+def describe_unknown_credentials(adapter: Adapter, controllers: Iterable[ProviderController]) -> str:
+    """Return the credentials that decide whether the gate holds the provider, if they are not known. Otherwise ""."""
+    names = [controller.name for controller in controllers if controller.has_own_credentials]
+    if not names or not isinstance(adapter.gate, DeleteGate):
+        return ""
+    return f"the --kubeconfig of {', '.join(names)}, which the gate holds only if it is a ServiceAccount's"
 
 
 def find_container(deployment: Object, image: str) -> Object | None:

@@ -53,13 +53,17 @@ class GateGap:
     fix_message: str = ""  # empty if the pool is meant to go without permits
     upgrade_message: str = ""  # if the provider is too old: to which release to upgrade it, and how
     is_about_release: bool = False  # no setting closes the gap, only another release
+    is_about_runs: bool = False  # the config names another provider, which the policy ignores, but runs do not
 
     @property
     def contradicts_config(self) -> bool:
         return bool(self.fix_message)
 
+    def describe_effect(self, subject: object) -> str:
+        return f"no run can roll out {subject}" if self.is_about_runs else f"the gate does not hold {subject}"
+
     def __str__(self) -> str:
-        return f"the gate does not hold {self.pool}: {self.cause}"
+        return f"{self.describe_effect(self.pool)}: {self.cause}"
 
 
 def collect_annotation_keys(machines: Iterable[Object]) -> dict[str, frozenset[str]]:

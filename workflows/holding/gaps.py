@@ -6,9 +6,9 @@ returned. The causes are tried in this order:
 
 1. The pool is meant to go without permits.
 2. The policy is not in effect, or leaves out the cluster or the pool.
-3. For a control plane: its provider is unclear, `controlPlaneProvider` names another, or the kind is not supported.
-4. The provider cannot be gated, or the policy was exported for another one.
-5. The provider's release, ServiceAccount or annotations do not fit its type of gate.
+3. For a control plane: its provider is unclear, or its kind is not supported.
+4. The provider cannot be gated, or its release or annotations do not fit its type of gate.
+5. `controlPlaneProvider` names another provider. The policy ignores that key, but no run can roll out the pool.
 
 A rejected dry run proves only that the policy is in effect. It must also match the request with which a controller
 starts a removal, and for a control plane that request depends on the provider:
@@ -56,36 +56,36 @@ def find_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
 
 
 def _control_plane_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
-    """Return the gap of a control plane: first a wrongly configured provider, then one of the provider itself."""
+    """Return the gap of a control plane: first one of the provider itself, then a wrongly configured provider."""
     if evidence.provider_doubt:
         return GateGap(pool, evidence.provider_doubt, UNCLEAR_PROVIDER_HINT)
 
+    misnamed = _misnamed_provider_gap(pool, evidence)
+    if not pool.providers:
+        return GateGap(pool, "its kind is not supported", misnamed.fix_message if misnamed else "")
+    return _gap_under_every_provider(pool, _possible_providers(pool, evidence), evidence) or misnamed
+
+
+def _misnamed_provider_gap(pool: GatedPool, evidence: GateEvidence) -> GateGap | None:
     candidates = pool.providers or (registry.OTHER_PROVIDER,)
     fitting = (*candidates, registry.ANY_PROVIDER) if pool.providers else candidates
     for provider in evidence.configured_providers:
         if provider in fitting:
             continue
-        is_config_file_right = evidence.configured_providers[0] in fitting
-        if is_config_file_right:  # only the WorkflowTemplate is out of date
-            return GateGap(pool, f"the manifests were exported for {provider}", f"run {INSTALL_HINT}")
-        cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
-        if provider == registry.ANY_PROVIDER:
-            cause = "its kind is not supported"
-        return GateGap(pool, cause, f"set controlPlaneProvider: {' or '.join(candidates)} {APPLY_HINT}")
-
-    if not pool.providers:
-        return GateGap(pool, "its kind is not supported")
-
-    return _gap_under_every_provider(pool, _possible_providers(pool, evidence), evidence)
+        if evidence.configured_providers[0] in fitting:  # only the WorkflowTemplate is out of date
+            cause, fix = f"the manifests were exported for {provider}", f"run {INSTALL_HINT}"
+        else:
+            cause = f"its provider is {' or '.join(candidates)}, but controlPlaneProvider is {provider}"
+            fix = f"set controlPlaneProvider: {' or '.join(candidates)} {APPLY_HINT}"
+        return GateGap(pool, cause, fix, is_about_runs=True)
+    return None
 
 
 def _possible_providers(pool: GatedPool, evidence: GateEvidence) -> tuple[str, ...]:
-    """Return the providers that may run the pool. If the gate covers all, assume the one that its API version is of."""
-    if evidence.configured_providers:
-        configured = evidence.configured_providers[0]
-        return pool.providers[:1] if configured == registry.ANY_PROVIDER else (configured,)
-    if evidence.policy:
-        return pool.providers[:1]
+    """Return the providers that may run the pool. Under a gate, assume the named one, or that of its API version."""
+    named = tuple(provider for provider in evidence.configured_providers[:1] if provider in pool.providers)
+    if evidence.configured_providers or evidence.policy:
+        return named or pool.providers[:1]
     return pool.providers
 
 

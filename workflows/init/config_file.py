@@ -60,7 +60,7 @@ class CreatedConfig:
 def create_offline(draft: ConfigDraft, cluster: Cluster, runs_namespace: str) -> CreatedConfig:
     """Write the file for one cluster with default Argo settings, without contacting the management cluster."""
     argo_settings = Runs(runs_namespace)
-    content = text.site(argo_settings, [cluster], draft.image, bundle=False, pull_secrets=draft.pull_secrets)
+    content = text.site(argo_settings, [cluster], draft.image, bundle=None, pull_secrets=draft.pull_secrets)
     write_config(draft.path, content)
     return CreatedConfig(argo_settings, [cluster])
 
@@ -77,7 +77,7 @@ def create_from_cluster(
     period = sync_period.detect_sync_period(controllers, [cluster.provider for cluster in clusters])
 
     content = text.site(
-        argo_settings, clusters, draft.image, bundle=bundle, sync_period=period, pull_secrets=draft.pull_secrets
+        argo_settings, clusters, draft.image, bundle=bundle or None, sync_period=period, pull_secrets=draft.pull_secrets
     )
     site = load_draft(draft.path, content)
     require_gates(client, site, clusters)

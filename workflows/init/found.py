@@ -15,7 +15,7 @@ from guards.judge.successor import BLANK_POOL
 from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.identity import (
     UNCLEAR_PROVIDER_HINT,
     Identity,
@@ -36,7 +36,7 @@ from guards.shared.versions import Version
 from workflows.doctor.checks.provider_gaps import report_controllers
 from workflows.doctor.kinds import ALL_NAMESPACES
 from workflows.doctor.rows import Severity
-from workflows.holding.deployments import find_provider_deployments, read_controller, read_service_account
+from workflows.holding.deployments import find_provider_deployments, read_controller
 from workflows.holding.evidence import GatedPool, GateEvidence, collect_annotation_keys
 from workflows.holding.gaps import find_gap
 from workflows.init import management, talosctl
@@ -70,7 +70,6 @@ class Cluster:
     notes: tuple[str, ...] = ()  # why it is unsupported, and which edits its manifests need
     may_have_pending_rollout: bool = False
     provider: str = ""  # empty if it is unknown
-    service_account: str | None = None  # `controlPlaneServiceAccount`, if the gate needs another than the default
     talos_release: Version = TESTED_RELEASE  # its newest, which decides the tag of talosctl
     storage_entries: tuple[StorageEntry, ...] = ()  # detected in the workload cluster
 
@@ -169,7 +168,6 @@ class _ClusterReader:
             notes=tuple(notes),
             may_have_pending_rollout=bool(pending),
             provider=adapter.provider,
-            service_account=_custom_service_account(adapter, provider_deployments),
             talos_release=talosctl.find_newest_release(adapter, control_plane, machines),
             machine_kinds=self._machine_kinds(templates),
         )
@@ -295,17 +293,7 @@ def _assess_gate(
     for row in report_controllers(adapter, provider_controllers):
         if row.severity is Severity.UNKNOWN:
             notes.append(f"gated, but {row.message}")
-    if isinstance(adapter.gate, DeleteGate) and not controllers:
-        notes.append(f"set controlPlaneServiceAccount unless its provider runs as {adapter.gate.service_account}")
     return [], notes
-
-
-def _custom_service_account(adapter: Adapter, controllers: list[Object]) -> str | None:
-    """Return the value of `controlPlaneServiceAccount`; None if the default applies."""
-    if not isinstance(adapter.gate, DeleteGate) or not controllers:
-        return None
-    account = read_service_account(controllers[0])
-    return None if account == adapter.gate.service_account else account
 
 
 # The edits that a rollout strategy needs

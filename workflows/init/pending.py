@@ -4,7 +4,8 @@ Without a spare host, a rollout with the default strategy waits for one forever.
 that reason is told to set `maxSurge: 0`, and that edit alone makes Cluster API wipe a machine.
 """
 
-from guards.core.gate.machines.pending import find_pending_rollout
+from guards.core.gate.machines.pending import PendingRollout, find_pending_rollout
+from guards.core.model import Pool
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import KubeError
@@ -17,17 +18,22 @@ _ADVICE = (
 )
 
 
-def describe_pending_rollout(client: Client, namespace: str, name: str, provider: str) -> list[str]:
-    """Return a warning, unless the Cluster is known to have no machine to replace."""
+def find_pending_pools(client: Client, namespace: str, name: str, provider: str) -> list[tuple[Pool, PendingRollout]]:
+    """Return each pool of the Cluster that may have a machine to replace, and why. Raises KubeError."""
     # In watch mode and without exemptions, the snapshot hides no outdated machine.
     arguments = {"clusterName": name, "clusterNamespace": namespace, "controlPlaneProvider": provider}
     arguments |= {"enforce": "false", "exempt": ""}
+    snapshot = Observer(client, client, Parameters.model_validate(arguments)).poll()
+    return [(pool, pending) for pool in snapshot.pools if (pending := find_pending_rollout(snapshot, pool))]
+
+
+def describe_pending_rollout(client: Client, namespace: str, name: str, provider: str) -> list[str]:
+    """Return a warning, unless the Cluster is known to have no machine to replace."""
     try:
-        snapshot = Observer(client, client, Parameters.model_validate(arguments)).poll()
+        found = [pending for _, pending in find_pending_pools(client, namespace, name, provider)]
     except KubeError as error:
         return [f"warning: a rollout may be pending ({error}). {_ADVICE}"]
 
-    found = [pending for pool in snapshot.pools if (pending := find_pending_rollout(snapshot, pool))]
     if not found:
         return []
     found.sort(key=lambda pending: not pending.is_certain)

@@ -33,7 +33,7 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     clusters: Sequence[Cluster],
     image: Image,
     *,
-    bundle: bool,
+    bundle: bool | None,
     sync_period: timedelta | None = None,
     pull_secrets: Sequence[str] = (),
 ) -> str:
@@ -47,6 +47,8 @@ def site(  # noqa: PLR0913 - a parameter is a part of the file
     lines += _argo_lines(argo)
     if bundle:
         lines.append("bundle: true  # `install` applies the manifests, and not Argo CD or Flux")
+    elif bundle is False:
+        lines.append("bundle: false  # Argo CD or Flux applies the manifests")
     if sync_period:
         lines.append(f"syncPeriod: {format_duration(sync_period)}  # that of Cluster API's controllers")
     releases = [cluster.talos_release for cluster in clusters]
@@ -87,8 +89,6 @@ def _cluster_lines(cluster: Cluster) -> Iterator[str]:
     yield f"    namespace: {json.dumps(cluster.namespace)}"
     if cluster.provider:
         yield f"    controlPlaneProvider: {cluster.provider}"
-    if cluster.service_account:
-        yield f"    controlPlaneServiceAccount: {json.dumps(cluster.service_account)}"
 
     yield "    infrastructure:"
     for kind in cluster.machine_kinds:

@@ -124,12 +124,21 @@ def install(  # noqa: PLR0913 - a parameter is a flag
             print_message("\n".join([*merge_notes(plan.notes), "There is nothing to change."]))
         if plan.applies_manifests:
             _run_doctor(client, plan)
+            _require_working_gates(plan)
             print_message("Installed. Next:")
         else:
+            _require_working_gates(plan)
             print_message(f"{_describe_unapplied(client, plan)} Next:")
 
     for number, step in enumerate(_next_steps(plan, site), 1):
         print_message(f"  {number}. {step}")
+
+
+def _require_working_gates(plan: InstallPlan) -> None:
+    """Raise `CommandError` if a gate is faulty. The steps come first, because a part of a gate is better than none."""
+    if plan.gate_faults:
+        lines = ["the gate does not work for every cluster. Change no machines until it does:", *plan.gate_faults]
+        raise CommandError(Exit.REFUSED, "\n  ".join(lines))
 
 
 def _describe_unapplied(client: Client, plan: InstallPlan) -> str:

@@ -17,10 +17,11 @@ from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
 from workflows.doctor.checks import sync_period
 from workflows.doctor.checks.gate import check_namespace_label
-from workflows.doctor.checks.provider_gaps import find_control_plane_gap
+from workflows.doctor.checks.provider_gaps import find_control_plane_gap, find_provider_controllers
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
 from workflows.doctor.collect import collect_stored_objects
 from workflows.doctor.facts import DoctorFacts
+from workflows.holding.deployments import describe_unknown_credentials
 from workflows.init import argo, config_file, found, image, text
 from workflows.init.config_file import WorkloadAccess
 from workflows.install.steps import InstallStep
@@ -153,6 +154,21 @@ def _format_image_key(expected_image: Image) -> str:
     return f"image: {json.dumps(expected_image.model_dump(exclude_none=True))}"
 
 
+def find_gate_faults(facts: DoctorFacts) -> Iterator[str]:
+    """Yield each reason why the gate would not work for a cluster as the file says, with its remedy."""
+    for cluster in facts.site.enforced:
+        name = f"{cluster.namespace}/{cluster.name}"
+        try:
+            for row in check_namespace_label(facts, cluster):
+                yield f"{row.message}. Next: {row.next_command}"
+            gap = find_control_plane_gap(facts, cluster, applied=False)
+        except KubeError as error:
+            yield f"{name}: whether the gate can hold it is unknown: {error}"
+        else:
+            if gap and gap.contradicts_config:
+                yield f"{name}: {gap}. Next: {gap.fix_message}"
+
+
 def _summarize_config(facts: DoctorFacts) -> Iterator[str]:
     """Yield one line for each cluster, with its provider and mode, and one line for the runs."""
     site = facts.site
@@ -170,7 +186,11 @@ def _describe_mode(facts: DoctorFacts, cluster: Cluster) -> str:
         if opt_out := next(check_namespace_label(facts, cluster), None):
             return f"NOT fully gated: {opt_out.message}"
         if gap := find_control_plane_gap(facts, cluster, applied=False):
-            return f"NOT fully gated: {gap}"
+            return str(gap) if gap.is_about_runs else f"NOT fully gated: {gap}"
+        if adapter := facts.adapter_of(cluster):
+            controllers = find_provider_controllers(facts, cluster, adapter)
+            if credentials := describe_unknown_credentials(adapter, controllers):
+                return f"whether the gate can hold it is unknown: that depends on {credentials}"
     except KubeError as error:
         return f"whether the gate can hold it is unknown: {error}"
     if cluster.exempt.keys:

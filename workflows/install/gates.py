@@ -15,10 +15,9 @@ from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import KubeError, NotFound
+from guards.kube.errors import NotFound
 from guards.kube.fields import get_list, get_str
 from guards.shared.messages.cli_hints import cli_hint
-from workflows.doctor.checks.provider_gaps import find_control_plane_gap
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING
 from workflows.install import objects
@@ -123,37 +122,10 @@ def require_safe_apply(client: Client, facts: DoctorFacts) -> list[str]:
     gated_clusters = find_gated_clusters(client, site)
     warnings = []
     for cluster in site.clusters:
-        if (cluster.namespace, cluster.name) not in gated_clusters:
-            continue
-        if site.enforces(cluster):
-            _require_held_control_plane(client, facts, cluster)
-        else:
+        if (cluster.namespace, cluster.name) in gated_clusters and not site.enforces(cluster):
             require_no_pending_changes(client, site, cluster)
             warnings.append(f"warning: {cluster.namespace}/{cluster.name} is gated now, and will no longer be")
     return warnings
-
-
-def _require_held_control_plane(client: Client, facts: DoctorFacts, cluster: Cluster) -> None:
-    """Raise `CommandError` if the config file would by mistake release a control plane that has a pending change.
-
-    For example, with a wrong `controlPlaneServiceAccount` the policy would no longer match the provider's requests.
-    Such a mismatch is called a gap. If the installed gate has it already, applying the file releases nothing new.
-    """
-    try:
-        gap = find_control_plane_gap(facts, cluster, applied=False)
-    except KubeError:  # the summary of the config file already tells the operator that this is unknown
-        return
-    if gap is None or not gap.contradicts_config:
-        return
-
-    situation = create_reader(client, cluster_target(facts.site, cluster)).poll()
-    is_ungated_already = any(existing.pool.scope is gap.pool.scope for existing in situation.gate_gaps)
-    if is_ungated_already:
-        return
-    if pending_changes := describe_pending_changes(situation.poll.snapshot):
-        cause = f"with this config file, {gap}. {cluster.namespace}/{cluster.name} is not at rest"
-        lines = "\n  ".join([f"{cause}, so its machines could go at once:", *pending_changes])
-        raise CommandError(Exit.REFUSED, f"{lines}\nNothing was changed. Next: {gap.fix_message}")
 
 
 def cluster_target(site: Site, cluster: Cluster) -> Target:

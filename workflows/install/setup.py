@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 
+from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
@@ -28,7 +29,7 @@ from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
 from workflows.exporter.upgrade_notes import describe_upgrade
 from workflows.init import argo, management
-from workflows.install import access, config, gates, manifests, sync_period
+from workflows.install import access, config, gates, manifests, restarts, sync_period
 from workflows.install.steps import InstallStep
 from workflows.manifests.metadata import PART_OF_LABELS
 from workflows.site import Cluster, Site
@@ -61,6 +62,7 @@ class InstallPlan:
     notes: list[Note]
     unconnected_clusters: list[Cluster]  # those that --no-connect leaves without the access that their runs need
     may_have_pending_rollout: bool
+    gate_faults: list[str]  # why the gate would not work as the config file says, even once it is applied
 
 
 def plan_install(
@@ -102,7 +104,10 @@ def plan_install(
     if flags.applies(site):
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:
-        steps += sync_period.plan_shorter_sync_periods(client, controllers, site)
+        shortenings = sync_period.plan_shorter_sync_periods(client, controllers, site)
+        restart_steps, restart_notes = restarts.hold_back(client, site, shortenings, applies=flags.applies(site))
+        steps += restart_steps
+        notes += restart_notes
 
     unconnected_clusters: list[Cluster] = []
     if not route:
@@ -110,7 +115,13 @@ def plan_install(
     for name in access.qualified_names(unconnected_clusters):
         notes.append(ClusterNote(name, access.NO_ACCESS_NOTE))
     return InstallPlan(
-        site, flags.applies(site), steps, notes, unconnected_clusters, prepared_config.may_have_pending_rollout
+        site=site,
+        applies_manifests=flags.applies(site),
+        steps=steps,
+        notes=notes,
+        unconnected_clusters=unconnected_clusters,
+        may_have_pending_rollout=prepared_config.may_have_pending_rollout,
+        gate_faults=list(config.find_gate_faults(facts)),
     )
 
 
@@ -125,10 +136,23 @@ def _require_installable(
         raise CommandError(Exit.REFUSED, _OLD_KUBERNETES_MESSAGE)
 
     gate_warnings = gates.require_safe_apply(client, facts)
+    _require_an_applier(client, site, flags)
     _require_namespaces(client, site, flags, connects=connects)
     _reject_foreign_sensor(client, site)
     template_warnings = _check_existing_template(client, site, flags.config_path)
     return [*version_warnings, *template_warnings, *gate_warnings]
+
+
+def _require_an_applier(client: Client, site: Site, flags: config.InstallFlags) -> None:
+    """Raise `CommandError` if a cluster has no gate, and neither a flag nor the file says what will apply one."""
+    if flags.applies_manifests is not None or "bundle" in site.model_fields_set:
+        return
+    gated = gates.find_gated_clusters(client, site)
+    if ungated := [cluster for cluster in site.enforced if (cluster.namespace, cluster.name) not in gated]:
+        names = join_truncated(access.qualified_names(ungated))
+        cause = f"there is no gate for {names}, and {flags.config_path} does not say what applies it"
+        advice = "add `bundle: true` for this command to apply it, or `bundle: false` if Argo CD or Flux does"
+        raise CommandError(Exit.REFUSED, f"{cause}. Nothing was changed. Next: {advice}")
 
 
 def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, *, connects: bool) -> None:

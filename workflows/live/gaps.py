@@ -21,7 +21,12 @@ from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster
 from guards.parameters import Parameters, Scope
 from guards.shared.naming import CLUSTER_LABEL, policy_name
-from workflows.holding.deployments import DEPLOYMENT, find_provider_deployments, read_controller
+from workflows.holding.deployments import (
+    DEPLOYMENT,
+    describe_unknown_credentials,
+    find_provider_deployments,
+    read_controller,
+)
 from workflows.holding.evidence import GatedPool, GateEvidence, GateGap, collect_annotation_keys
 from workflows.holding.gaps import find_gap
 from workflows.holding.policy import POLICY, read_policy
@@ -131,6 +136,8 @@ class GapReader:
             all_deployments = self.cluster.list(DEPLOYMENT, _NO_NAMESPACE, ANY_LABELS, dict)
             deployments = find_provider_deployments(adapter, all_deployments, namespace)
             controllers = tuple(read_controller(deployment, adapter) for deployment in deployments)
+            if credentials := describe_unknown_credentials(adapter, controllers):
+                self.unreadable_sources += (credentials,)
             return replace(evidence, controllers=controllers)
         return evidence
 

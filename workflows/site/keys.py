@@ -6,7 +6,7 @@ from pydantic import Field, model_validator
 
 from guards.kube.access import Kind
 from guards.kube.capi.control_planes import registry
-from guards.kube.capi.control_planes.adapter import Adapter, DeleteGate
+from guards.kube.capi.control_planes.adapter import Adapter
 from guards.parameters import Notify
 from workflows.site.migrations import migrate_config
 from workflows.site.sections.checks import Checks
@@ -18,7 +18,6 @@ from workflows.site.sections.forms import (
     ConfigSection,
     Items,
     Provider,
-    ServiceAccount,
 )
 from workflows.site.sections.hooks import Hooks
 from workflows.site.sections.installation import (
@@ -92,14 +91,9 @@ class SiteKeys(ConfigSection):
     max_concurrent_clusters: Annotated[int, Field(ge=1)] | None = None
     """How many clusters may roll out at once. No limit by default. See docs/scheduling.md#fleets."""
     control_plane_provider: Provider | None = None
-    """The clusters' control-plane provider, or `other` to roll only workers. By default, the gate holds every supported
-    provider, and a run detects it. Pools are then generated for `talos`, and Argo Events watches only Talos control
-    planes. See docs/providers.md.
-    """
-    control_plane_service_account: ServiceAccount | None = None
-    """The ServiceAccount of the control-plane provider's controller, as `NAMESPACE/NAME`.
-
-    Set it only if it differs from the provider's default, together with `controlPlaneProvider`.
+    """The clusters' control-plane provider, or `other` to roll only workers. The gate holds every supported
+    one in any case. By default, a run detects it. Pools are then generated for `talos`, and Argo Events watches only
+    Talos control planes. See docs/providers.md.
     """
     sync_period: SyncPeriod | None = None
     """The `--sync-period` that the Cluster API controllers run with, used to estimate how long they take
@@ -121,10 +115,11 @@ class SiteKeys(ConfigSection):
     Clusters roll out only during them.
     """
     bundle: bool = False
-    """Whether `install` applies the manifests. Without it, `install` writes the files and applies none of them.
+    """Whether `install` applies the manifests. Write `false` if Argo CD or Flux does. Without the key, `install`
+    refuses a cluster that has no gate yet, unless you pass `--no-apply`.
 
-    It also generates the kustomization overlay/install, which installs the orchestrator with one `kubectl apply -k`.
-    With plain kubectl, install the RolloutPermit CRD first.
+    `true` also generates the kustomization overlay/install, which installs the orchestrator with one
+    `kubectl apply -k`. With plain kubectl, install the RolloutPermit CRD first.
     """
     backstop: Backstop | None = None
     """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
@@ -229,7 +224,7 @@ class SiteKeys(ConfigSection):
         return self.covered_provider_of(cluster) != registry.ANY_PROVIDER
 
     def adapters_of(self, cluster: Cluster) -> tuple[Adapter, ...]:
-        """Return the adapter of each provider that a cluster may have. Its gate and its Roles cover them all."""
+        """Return the adapter of each provider that a cluster may have. Its Roles cover them all."""
         return registry.covered_adapters(self.covered_provider_of(cluster))
 
     def adapters_in(self, namespace: str) -> tuple[Adapter, ...]:
@@ -252,26 +247,6 @@ class SiteKeys(ConfigSection):
         TalosControlPlanes, at the API version of Sidero Labs' provider. The backstop starts any other runs.
         """
         return tuple(dict.fromkeys(filter(None, map(self.adapter_of, self.clusters_in(namespace)))))
-
-    def gated_accounts_of(self, cluster: Cluster) -> dict[Adapter, str]:
-        """Return the ServiceAccounts whose deletions of Machines the gate holds, as NAMESPACE/NAME, by provider."""
-        configured = cluster.control_plane_service_account or self.control_plane_service_account
-        accounts = {}
-        for adapter in self.adapters_of(cluster):
-            if isinstance(adapter.gate, DeleteGate):
-                # An account belongs to one controller, so it applies only to a provider that the config names.
-                accounts[adapter] = (self.names_provider(cluster) and configured) or adapter.gate.service_account
-        return accounts
-
-    def gated_account_of(self, cluster: Cluster, adapter: Adapter) -> str | None:
-        """Return the entry of `gated_accounts_of` for the adapter's provider, at whichever API version."""
-        accounts = {gated.provider: account for gated, account in self.gated_accounts_of(cluster).items()}
-        return accounts.get(adapter.provider)
-
-    def service_account_of(self, cluster: Cluster) -> str | None:
-        """Return the gated ServiceAccount of the provider that a cluster names. None if it is gated another way."""
-        adapter = self.adapter_of(cluster)
-        return self.gated_account_of(cluster, adapter) if adapter else None
 
     @property
     def has_trigger(self) -> bool:

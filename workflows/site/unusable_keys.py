@@ -69,7 +69,6 @@ def validate_provider_keys(site: SiteKeys) -> None:
             "hosts.rebootFreed: no cluster has both `machines: MetalMachine` and a gate; remove the key, or remove "
             "enforce: false from a cluster on Sidero Metal"
         )
-    _validate_shared_account(site)
 
 
 def _validate_cluster_keys(site: SiteKeys, cluster: Cluster) -> None:
@@ -78,32 +77,10 @@ def _validate_cluster_keys(site: SiteKeys, cluster: Cluster) -> None:
     is_talos = adapter is not None and adapter.kind.name == TALOS_CONTROL_PLANE.name
     if cluster.overlay and not is_talos:
         raise ValueError(f"{subject}, but only Talos manifests are generated; remove overlay")
-    if cluster.control_plane_service_account and not site.names_provider(cluster):
-        raise ValueError(f"cluster {cluster.name}: controlPlaneServiceAccount needs controlPlaneProvider; set that too")
-    if cluster.control_plane_service_account and not site.service_account_of(cluster):
-        raise ValueError(f"{subject}, whose gate needs no account; remove controlPlaneServiceAccount")
     if adapter and not adapter.remediable:
         max_remediations = int(cluster.parameters.get("maxRemediations", "0"))
         if max_remediations:
             raise ValueError(f"{subject}, but remediation needs Talos; remove maxRemediations")
-
-
-def _validate_shared_account(site: SiteKeys) -> None:
-    """Raise ValueError unless a top-level `controlPlaneServiceAccount` applies to exactly one provider.
-
-    The account belongs to one controller, so the clusters that inherit it must all use that controller.
-    """
-    providers = set()
-    for cluster in site.clusters:
-        if site.service_account_of(cluster) and not cluster.control_plane_service_account:
-            providers.add(site.provider_of(cluster))
-
-    if site.control_plane_service_account and len(providers) != 1:
-        names = " and ".join(sorted(providers)) or "no cluster"
-        raise ValueError(
-            f"controlPlaneServiceAccount applies to {names}; set it on the clusters that need it, "
-            "together with controlPlaneProvider"
-        )
 
 
 def require_supported_image_factory(site: SiteKeys) -> None:

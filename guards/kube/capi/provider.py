@@ -92,7 +92,7 @@ def _describe_provider_mismatch(snapshot: Snapshot, reference: Reference, parame
 
     choices = " or ".join(dict.fromkeys(providers))
     return (
-        f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC, trigger and gate do not cover "
+        f"controlPlaneProvider is {parameters.control_plane_provider}, so RBAC and trigger do not cover "
         f"{reference}; in rollout.yaml set controlPlaneProvider: {choices} for this cluster, "
         f"then {INSTALL_HINT}"
     )

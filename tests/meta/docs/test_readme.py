@@ -48,7 +48,7 @@ def test_python_block_works_with_the_example_config(tmp_path: Path, monkeypatch:
 
 def test_first_config_of_the_readme_is_complete_and_has_no_safeguard_off() -> None:
     config = yaml.safe_load(SHORTEST_FILE)
-    assert config.keys() == {"image", "clusters"}
+    assert config.keys() == {"image", "bundle", "clusters"}
     assert list(describe_disabled_safeguards(Site.model_validate(config))) == []
 
 

@@ -22,7 +22,7 @@ ACME = replace(
     strategy_path=("spec", "upgradePolicy"),
     infrastructure_path=("spec", "hardware"),
     image="acme-controller",
-    gate=DeleteGate(hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme", service_account="acme/manager"),
+    gate=DeleteGate(hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme"),
     event="acme",
 )
 NAMES = {
@@ -91,7 +91,7 @@ def installed(folder: Path) -> dict[str, Any]:
     server = Installation(load("a.yaml"))
     serve_as_acme(server, folder)
     pod = server.the("Deployment", "cacppt")["spec"]["template"]["spec"]
-    pod["serviceAccountName"], pod["containers"][0]["image"] = "own", "example.org/acme-controller:v1.0.0"
+    pod["serviceAccountName"], pod["containers"][0]["image"] = "own", "example.org/acme-controller:v0.5.13"
     assert isinstance(ACME.gate, DeleteGate)
     for machine in server.simulation.records_of_kind("Machine"):
         faults.annotate_machine(server.simulation, machine.name, ACME.gate.hook)

@@ -37,7 +37,7 @@ def exported(site: Path, kind: str) -> str:
 def test_init_detects_a_newly_registered_control_plane_kind(done: dict[str, Any], site: Path) -> None:
     assert done["init"]["exit"] == 0, done["init"]
     (cluster,) = yaml.safe_load((site / "rollout.yaml").read_text())["clusters"]
-    assert (cluster["controlPlaneProvider"], cluster["controlPlaneServiceAccount"]) == ("acme", "programs/own")
+    assert cluster["controlPlaneProvider"] == "acme"
     assert "enforce" not in cluster
 
 
@@ -47,17 +47,12 @@ def test_rbac_trigger_and_policy_are_exported_for_new_control_plane_kind(done: d
         assert "acmecontrolplanes" in exported(site, kind)
         assert "taloscontrolplanes" not in exported(site, kind)
     policy = exported(site, "ValidatingAdmissionPolicy")
-    assert "system:serviceaccount:programs:own" in policy
     assert "pre-terminate.delete.hook.machine.cluster.x-k8s.io/acme" in policy
 
 
-def test_doctor_reports_a_wrong_service_account_for_the_provider_of_a_newly_added_control_plane_kind(
-    done: dict[str, Any],
-) -> None:
+def test_doctor_finds_that_the_gate_holds_a_newly_added_control_plane_kind(done: dict[str, Any]) -> None:
     rows = json.loads(done["doctor"]["stdout"])["checks"]
-    (row,) = (each for each in rows if each["result"] == "bad" and each["check"] != "connection")
-    assert row["check"] == "gate-provider"
-    assert "programs/own" in row["next"]
+    assert [each["result"] for each in rows if each["check"] == "gate-provider"] == ["good"]
     assert [each["result"] for each in rows if each["check"] == "clusters" and KIND in each["seen"]] == ["good"]
 
 

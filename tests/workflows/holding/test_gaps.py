@@ -203,6 +203,16 @@ def test_evidence_that_cannot_be_read_is_named(run, installed):
     assert rules == ["gate", "local-volume"], "the cluster is not connected, so its volumes are unknown too"
 
 
+@pytest.mark.parametrize(("provider", "is_in_doubt"), [("kubeadm", True), ("talos", False)])
+def test_provider_with_a_kubeconfig_is_not_called_gated_if_its_user_matters(run, installed, provider, is_in_doubt):
+    cluster = installed(provider, controlPlaneProvider=provider)
+    cluster.provider_pod["containers"][0]["args"] = ["--kubeconfig=/etc/management"]
+    for command in ("status", "doctor", "install --no-apply --no-connect --no-sync-period --yes"):
+        output = run(*command.split()).output
+        assert ("--kubeconfig" in output) is is_in_doubt, command
+    assert (f"{provider}, gated" in output) is not is_in_doubt
+
+
 def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, installed, folder):
     installed("kubeadm", **KUBEADM).remove("WorkflowTemplate", "capi-rollout-orchestrator")
     (folder / "rollout.yaml").unlink()
@@ -292,7 +302,8 @@ def test_config_file_must_name_the_provider_of_the_manifests(tmp_path, kind, ver
         ),
         "cp.yaml": item(reference["apiVersion"], kind, "cp", "{}"),
     }
-    assert any("does not hold" in text for text in texts(written(tmp_path, tree), "gate")) is fails
+    effect = "no run can roll out" if kind.startswith("Kubeadm") else "does not hold"
+    assert any(effect in text for text in texts(written(tmp_path, tree), "gate")) is fails
 
 
 def test_corrected_config_file_only_needs_an_export(run, folder):

@@ -54,22 +54,15 @@ def without_hook(cluster: Installation) -> None:
 
 def stale_policy(cluster: Installation) -> None:
     policy = cluster.the("ValidatingAdmissionPolicy", "capi-rollout-gate")
-    policy.update(json.loads(json.dumps(policy).replace("cacppt-system:default", "cacppt-system:default-2")))
-
-
-def no_deployment(cluster: Installation) -> None:
-    cluster.remove("Deployment", "cacppt")
-    metadata = {"name": "default", "namespace": "cacppt-system"}
-    cluster.objects.append({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata})
+    policy.update(json.loads(json.dumps(policy).replace("DELETE of every control", "DELETE of the control")))
 
 
 GATED_DELETE: dict[str, tuple[Callable[[Installation], object], str]] = {
     "as exported": (lambda cluster: None, "good"),
-    "another account": (lambda cluster: pod(cluster).update(serviceAccountName="other"), "bad"),
-    "no such account": (lambda cluster: cluster.remove("Deployment", "cacppt"), "bad"),
+    "another account": (lambda cluster: pod(cluster).update(serviceAccountName="other"), "good"),
     "stale policy": (stale_policy, "bad"),
     "no hook": (without_hook, "bad"),
-    "no Deployment": (no_deployment, "unknown"),
+    "no Deployment": (lambda cluster: cluster.remove("Deployment", "cacppt"), "unknown"),
     "own kubeconfig": (lambda cluster: pod(cluster)["containers"][0]["args"].append("--kubeconfig=/a"), "unknown"),
     "forbidden": (lambda cluster: cluster.replies.update({"/apis/apps/v1/deployments": status(403, "no")}), "unknown"),
 }
@@ -96,14 +89,13 @@ def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_inst
     assert "talos-community" in row["next"]
 
 
-@pytest.mark.parametrize(("account", "written"), [("default", None), ("own", "cacppt-system/own")])
-def test_init_writes_the_control_plane_provider_and_its_custom_service_account_to_the_config_file(
-    run: Run, community: Installation, folder: Path, account: str, written: str | None
+def test_init_writes_the_control_plane_provider_whatever_its_service_account(
+    run: Run, community: Installation, folder: Path
 ) -> None:
-    pod(community)["serviceAccountName"] = account
+    pod(community)["serviceAccountName"] = "own"
     assert run("init", "--site", "new.yaml").exit_code == 0
     (found,) = load(folder / "new.yaml").enforced
-    assert (found.control_plane_provider, found.control_plane_service_account) == ("talos-community", written)
+    assert found.control_plane_provider == "talos-community"
 
 
 def test_init_command_configures_only_the_workers_if_the_control_plane_kind_is_unsupported(

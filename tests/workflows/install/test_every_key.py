@@ -141,6 +141,7 @@ VERDICTS = {
     "image": [(REMOVED, rejected)],
     "image.name": [(REMOVED, harmless), ("registry.test/other", harmless)],
     "image.tag": [(REMOVED, rejected), ("2", harmless)],
+    "bundle": [(REMOVED, harmless), (True, harmless)],
     "enforce": [(REMOVED, harmless), (False, rejected)],
     "protect": [*switch("protect"), (True, harmless)],
     "tryHooks": switch("tryHooks"),
@@ -162,8 +163,7 @@ VERDICTS = {
     "clusters.storage.disks": [(REMOVED, rejected), ("kept", disks_shown)],
 }
 WITH_KUBEADM = {
-    "clusters.controlPlaneProvider": [(REMOVED, rejected), ("talos-community", gate_down)],
-    "clusters.controlPlaneServiceAccount": [(REMOVED, harmless), ("programs/other", harmless)],
+    "clusters.controlPlaneProvider": [("talos-community", gate_down)],
 }
 
 

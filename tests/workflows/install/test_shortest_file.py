@@ -13,7 +13,7 @@ SHORTEST = {"image": {"name": "registry.test/lab/guards", "tag": "1"}, "clusters
 FACTS = (
     "argo.namespace", "argo.instanceID", "image", "podTemplate.imagePullSecrets", "bundle", "syncPeriod", "events",
     "preconditions.talosctl.tag", "clusters.name", "clusters.namespace", "clusters.controlPlaneProvider",
-    "clusters.controlPlaneServiceAccount", "clusters.infrastructure",
+    "clusters.infrastructure",
 )  # fmt: skip
 """The keys that describe the site, or that a flag chooses. Any other key that `install` sets belongs in a default."""
 NO_SAFEGUARDS = {"argo.artifacts", "bundle", "monitoring", "hosts.rebootFreed", "remediation.enabled"}

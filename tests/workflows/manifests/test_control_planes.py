@@ -91,6 +91,11 @@ def test_admission_policy_does_not_depend_on_the_named_provider(provider: str) -
     assert policy(site(controlPlaneProvider=provider)) == policy(site())
 
 
+@pytest.mark.parametrize("key", ["controlPlaneServiceAccount", "control_plane_service_account"])
+def test_file_that_names_the_account_of_a_provider_still_opens(key: str) -> None:
+    assert site(KUBEADM | {key: "own/kcp"}, KUBEADM, **{key: "shared/kcp"}) == site(KUBEADM, KUBEADM)
+
+
 def test_without_a_provider_the_roles_and_health_checks_cover_every_supported_one() -> None:
     unnamed = site()
     for role in ("capi-rollout-runner", "capi-rollout-drill", "capi-rollout-backstop"):
@@ -118,10 +123,6 @@ POOL = {"name": "p", "replicas": 3, "version": "v1.36.1", "talosVersion": "v1.12
         (KUBEADM | {"parameters": {"maxRemediations": 1}}, {}, "maxRemediations"),
         (KUBEADM, {"remediation": {"enabled": True}}, "remediation.enabled"),
         ({"controlPlaneProvider": "rke2"}, {}, "controlPlaneProvider"),
-        ({"controlPlaneServiceAccount": "a/b"}, {}, "controlPlaneServiceAccount"),
-        ({}, {"controlPlaneServiceAccount": "a/b"}, "controlPlaneServiceAccount"),
-        (KUBEADM, {"controlPlaneServiceAccount": "manager"}, "controlPlaneServiceAccount"),
-        (KUBEADM, {"controlPlaneServiceAccount": "a/b' || true"}, "controlPlaneServiceAccount"),
         ({}, {"backstop": "lost-events"}, "expected false, true, continue or all"),
         ({}, {"backstop": "true"}, "remove the quotes"),
         ({}, {"backstop": 1}, "expected false, true, continue or all"),

@@ -153,7 +153,7 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         "hosts, protect, clusterApiUser, soak, "
         "approval, storage, volumes, checks, hooks, tryHooks, "
         "maxConcurrentClusters, controlPlaneProvider, "
-        "controlPlaneServiceAccount, syncPeriod, parameters, podTemplate, "
+        "syncPeriod, parameters, podTemplate, "
         "remediation, notify, events, windows, bundle, backstop, backstopPing, serviceAccounts, customize, monitoring, "
         "secrets, defaults",
     ),

@@ -39,7 +39,7 @@ def check_provider_is_gated(facts: DoctorFacts, cluster: Cluster) -> Iterator[Re
         row = ResultRow(severity, str(gap), next_command=gap.fix_message, upgrade_message=gap.upgrade_message)
         yield row.for_cluster(cluster_name)
     elif adapter:
-        controllers = _find_controllers(facts, cluster, adapter)
+        controllers = find_provider_controllers(facts, cluster, adapter)
         for row in report_controllers(adapter, controllers):
             yield row.for_cluster(cluster_name)
 
@@ -54,7 +54,7 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
             continue  # only a gate on annotations depends on the provider's version
 
         pool = GatedPool(adapter.kind.name, name="", scope=Scope.CONTROL_PLANE, providers=(adapter.provider,))
-        controllers = _find_controllers(facts, cluster, adapter)
+        controllers = find_provider_controllers(facts, cluster, adapter)
         gap = find_gap(pool, GateEvidence(controllers=controllers))
         if gap and gap.upgrade_message:
             row = ResultRow(Severity.UNKNOWN, f"{pool} {gap.cause}", gap.fix_message, gap.upgrade_message)
@@ -64,16 +64,16 @@ def check_watch_mode_providers(facts: DoctorFacts) -> Iterator[ResultRow]:
 def report_controllers(adapter: Adapter, controllers: tuple[ProviderController, ...]) -> Iterator[ResultRow]:
     """Yield a row for each controller of a provider that has no known gap.
 
-    A gate on DELETE requests depends on the controller's ServiceAccount, and any other gate on its version. The row is
-    a pass if that value and the release are known, and a warning otherwise.
+    A gate on DELETE requests needs the controller to be a ServiceAccount, and any other gate depends on its version.
+    The row is a pass if that and the release are known, and a warning otherwise.
     """
     if not controllers:
         yield warning_row(f"no Deployment runs {adapter.image}; it may not be gated")
     for controller in controllers:
         if controller.version and adapter.component.is_newer(controller.version):
             yield warning_row(adapter.component.describe_unknown(controller.version))
-        elif isinstance(adapter.gate, DeleteGate) and controller.service_account:
-            yield good(f"{controller.name} runs as {controller.service_account}")
+        elif isinstance(adapter.gate, DeleteGate) and not controller.has_own_credentials:
+            yield good(f"{controller.name} runs as a ServiceAccount")
         elif isinstance(adapter.gate, DeleteGate):
             yield warning_row(f"{controller.name} authenticates with --kubeconfig, so it may not be gated")
         elif controller.version:
@@ -101,7 +101,7 @@ def find_control_plane_gap(facts: DoctorFacts, cluster: Cluster, *, applied: boo
 
     # Look for a gap in the config file first, because reading the Machines or Deployments may raise an error.
     gap = find_gap(pool, evidence)
-    if gap or adapter is None:
+    if (gap and not gap.is_about_runs) or adapter is None:
         return gap
 
     # Then compare the running provider with the policy that `export` would write.
@@ -134,10 +134,10 @@ def _add_provider_evidence(
     return replace(
         evidence,
         annotation_keys_by_machine=collect_annotation_keys(machines),
-        controllers=_find_controllers(facts, cluster, adapter),
+        controllers=find_provider_controllers(facts, cluster, adapter),
     )
 
 
-def _find_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:
+def find_provider_controllers(facts: DoctorFacts, cluster: Cluster, adapter: Adapter) -> tuple[ProviderController, ...]:
     deployments = find_provider_deployments(adapter, facts.list_objects(DEPLOYMENT, ALL_NAMESPACES), cluster.namespace)
     return tuple(read_controller(deployment, adapter) for deployment in deployments)

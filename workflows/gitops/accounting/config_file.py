@@ -22,6 +22,7 @@ from workflows.gitops.findings import Severity, VerifyFinding, make_warning
 from workflows.gitops.objects import Object
 from workflows.gitops.repository.config_files import CONFIG_FILE, export_command, is_generated
 from workflows.gitops.rules.config_file import find_load_problems, find_unchecked_expressions
+from workflows.gitops.rules.exported import are_pools_exported
 from workflows.gitops.tree import Tree
 
 
@@ -61,7 +62,9 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
         yield FileClassification(file, FileStatus.UNDERSTOOD, "an input of `export`")
     yield from find_unchecked_expressions(git_range.after, path)
 
-    if unexported := _find_unexported_setting(git_range, config, old_config):
+    # A new config file has no earlier version to compare with, and may well describe pools that were exported before.
+    is_new_and_exported = not old_config.items("clusters") and are_pools_exported(git_range.after, path)
+    if not is_new_and_exported and (unexported := _find_unexported_setting(git_range, config, old_config)):
         change, place = unexported
         message = f"{change}, but the exported manifests have not; exporting it may replace or delete machines"
         finding = make_warning("unread", path, place, message, next=export_command(path))

@@ -16,8 +16,10 @@ from workflows.gitops.accounting.programs import is_script_or_ci_file, strip_act
 from workflows.gitops.accounting.readers import has_only_kubernetes_objects
 from workflows.gitops.appliers.model import Applier, Engine
 from workflows.gitops.repository import settings
+from workflows.gitops.repository.config_files import is_generated
 from workflows.gitops.repository.files import JSON_SUFFIX, YAML_SUFFIXES, UnreadableFile, is_within
 from workflows.gitops.tree import Tree
+from workflows.manifests.kustomize import FILE_NAMES
 
 _DOCUMENTATION_FILES = (
     *(f"*.{suffix}" for suffix in ("md", "mdx", "rst", "adoc", "pdf", "png", "jpg", "jpeg", "gif", "svg", "webp")),
@@ -78,6 +80,8 @@ def classify_loose_file(
         yield FileClassification(path, FileStatus.UNRELATED, "empty")
     elif not is_within(os.path.abspath(path), os.path.abspath(git_range.after.folder)):
         yield _file_doubt(path, "has changed outside this folder; run plan in the root of the repository")
+    elif _is_exported_kustomization(git_range, path):
+        yield FileClassification(path, FileStatus.UNRELATED, "an exported kustomization that nothing applies")
     elif name.endswith(_MANIFEST_SUFFIXES) and _is_manifest(git_range, path):
         # Somebody may apply the manifest by hand. This status is the default, which a difference overrides.
         yield FileClassification(path, FileStatus.UNRELATED, "its objects are the same")
@@ -88,6 +92,12 @@ def classify_loose_file(
         yield FileClassification(path, FileStatus.UNRELATED, "only the versions of CI actions have changed")
     else:
         yield _classify_program(path, get_deploy_programs().get(path))
+
+
+def _is_exported_kustomization(git_range: GitRange, path: str) -> bool:
+    """Return whether `export` wrote the file, and it only lists others, each of which is accounted for by itself."""
+    caches = [tree.document_cache for tree in git_range.trees if _read_text(tree, path)]
+    return os.path.basename(path) in FILE_NAMES and all(is_generated(cache, path) for cache in caches)
 
 
 def _differs_only_in_action_versions(new_text: str, old_text: str) -> bool:

@@ -45,7 +45,7 @@ def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> di
 def late_gate_notices(
     gaps_after: list[GateGap], gaps_before: list[GateGap], changes: Iterable[PoolChange]
 ) -> Iterator[Insight]:
-    """Report a pool that the range both changes and brings under a gate that is installed already.
+    """Warn of a pool that the range changes while it ends its exemption. `new_gates` rejects any other late gate.
 
     GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits.
     """
@@ -53,10 +53,9 @@ def late_gate_notices(
     still_ungated_pools = {(gap.pool.kind, gap.pool.name) for gap in gaps_after}
     for gap in gaps_before:
         pool_key = (gap.pool.kind, gap.pool.name)
-        if pool_key in changed_pools and pool_key not in still_ungated_pools:
+        if pool_key in changed_pools and pool_key not in still_ungated_pools and not gap.contradicts_config:
             impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
-            level = Level.ERROR if gap.contradicts_config else Level.WARNING
-            yield Insight(level=level, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
+            yield Insight(level=Level.WARNING, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
 
 
 def clusters_with_gate(tree: Tree) -> set[ClusterKey]:

@@ -20,6 +20,7 @@ from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.warnings import doubts_to_warnings
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.model import ClusterKey, PoolChange
+from workflows.gitops.changes.new_gates import check_gate_comes_first
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices.caused import find_new_findings, fingerprint
 from workflows.gitops.notices.missing_templates import MissingTemplate
@@ -116,7 +117,7 @@ def _change_candidates(
     after: Tree, before: Tree, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
 ) -> Iterator[CandidateFinding]:
     """Yield the findings that come from comparing the two commits."""
-    for rule in CHANGE_RULES:
+    for rule in (*CHANGE_RULES, check_gate_comes_first):
         if rule is pruned.check_pruned_pools:
             continue  # the plan already lists pruned pools among its removals
         for finding in rule(after, before, base_revision):

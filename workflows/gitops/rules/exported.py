@@ -48,6 +48,15 @@ def find_unexported_configs(tree: Tree, before: Tree) -> frozenset[str]:
     return frozenset(paths)
 
 
+def are_pools_exported(tree: Tree, config_path: str) -> bool:
+    """Return whether the tree is known to have each pool exactly as this config file would export it."""
+    site = load_config(tree, config_path)
+    if site is None:
+        return False
+    files = _read_pool_files(tree, config_path, site)
+    return len(files) == len(build_pool_files(site)) and all(file.actual == file.expected for file in files)
+
+
 def check_exports(tree: Tree, unexported_configs: Collection[str] | None) -> Iterator[VerifyFinding]:
     """Yield what differs. `unexported_configs` is from `find_unexported_configs`, or None without an earlier commit."""
     for path, site in _load_configs(tree):

@@ -1,6 +1,6 @@
 """Report the pools that a cluster's gate is meant to hold but cannot, judging by the repository's manifests.
 
-A gate can be installed and still miss a pool, for example if it was exported for another control-plane provider.
+A gate can be installed and still miss a pool, for example if the control-plane provider's release is too old.
 Such a *gap* is reported only if it contradicts the configuration.
 
 The gate is a ValidatingAdmissionPolicy that rejects the removal of a machine unless the cluster's RolloutPermit allows
@@ -66,10 +66,10 @@ def check_gate_coverage(tree: Tree) -> Iterator[VerifyFinding]:
                 command = ""
                 if gap.is_about_release and (installations := list_talos_installations(tree, applier)):
                     command = edit_command(installations[0].manifest.place("spec"))
-                elif entry := _find_config_entry(tree, applier, manifest):
+                elif entry := find_config_entry(tree, applier, manifest):
                     command = f"{edit_command(entry.node.place)} && {export_command(entry.node.place.path)}"
                 subject = gap.pool if manifest.is_kind(CLUSTER) else "it"
-                text = f"the gate does not hold {subject}: {gap.cause}; {gap.fix_message}"
+                text = f"{gap.describe_effect(subject)}: {gap.cause}; {gap.fix_message}"
                 yield make_error("gate", manifest, manifest.place("kind"), text, next=command)
 
 
@@ -192,7 +192,7 @@ def _collect_evidence(tree: Tree, applier: Applier, manifest: Object) -> GateEvi
     found through the policy's binding, so without a binding only the config file is evidence.
     """
     binding = _find_binding(tree, applier, manifest)
-    entry = _find_config_entry(tree, applier, manifest)
+    entry = find_config_entry(tree, applier, manifest)
 
     providers: tuple[str, ...] = ()
     if entry:
@@ -257,7 +257,7 @@ def _find_binding(tree: Tree, applier: Applier, manifest: Object) -> Object | No
     return None
 
 
-def _find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> ClusterEntry | None:
+def find_config_entry(tree: Tree, applier: Applier, manifest: Object) -> ClusterEntry | None:
     """Return the cluster's entry in the config file, unless that chooses watch mode.
 
     Return None if several entries match, because any of them may belong to another management cluster.
@@ -285,15 +285,14 @@ def _find_controllers(tree: Tree, applier: Applier, namespace: str, pool: GatedP
         return
     adapter = adapters[-1]  # a fork keeps the names of the original's image and of its entry for the Operator
 
-    # The Operator's resource gives the version, but not the controller's ServiceAccount.
     for provider in _find_objects(tree, applier, "ControlPlaneProvider", adapter.provider):
         image_tag = f":{provider.root.text('spec', 'version')}"
-        yield ProviderController(str(provider), parse_image_version(image_tag), service_account="")
+        yield ProviderController(str(provider), parse_image_version(image_tag))
 
     for other_applier, deployment in tree.index_visible_objects(applier, _provider_image).get(adapter.image, []):
         if other_applier.destination_cluster_id != applier.destination_cluster_id:
             continue
-        # The ServiceAccount is known only with a namespace, which a manifest may leave to its applier.
+        # A manifest may leave its namespace to its applier.
         metadata = {"name": deployment.name, "namespace": deployment.namespace or other_applier.default_namespace}
         deployment_with_namespace = deployment.plain_data | {"metadata": metadata}
         with suppress(Malformed):

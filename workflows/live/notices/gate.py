@@ -61,7 +61,9 @@ def gate_health_notices(situation: Situation) -> Iterator[Insight]:
 def _gap_notices(situation: Situation) -> Iterator[Insight]:
     """Yield an error for each pool that the gate should hold but does not, and a note if that was not fully checked."""
     for gap in situation.unintended_gate_gaps:
-        headline = f"The gate does not hold {gap.pool}"
+        effect = gap.describe_effect(gap.pool)
+        headline = effect[0].upper() + effect[1:]
+        risk = "" if gap.is_about_runs else "A change can replace its machines without a run. "
         remedies = [safe_remedy(gap.fix_message), CHECK_INSTALLATION]
         if commands_to_pause := pause_commands(situation.poll.snapshot):
             remedies.insert(0, pause_remedy(commands_to_pause))
@@ -69,7 +71,7 @@ def _gap_notices(situation: Situation) -> Iterator[Insight]:
             level=Level.ERROR,
             rule="gate",
             what=f"{headline}: {gap.cause}",
-            impact=f"A change can replace its machines without a run. To correct that, {gap.fix_message}.",
+            impact=f"{risk}To correct that, {gap.fix_message}.",
             headline=headline,
             remedies=tuple(remedies),
         )

@@ -29,7 +29,6 @@ from workflows.site.sections.forms import (
     KindName,
     Name,
     Provider,
-    ServiceAccount,
     require_unique,
 )
 from workflows.site.sections.hooks import Hooks
@@ -211,8 +210,6 @@ class Cluster(ConfigSection):
     """
     control_plane_provider: Provider | None = None
     """Overrides the top-level `controlPlaneProvider` for this cluster."""
-    control_plane_service_account: ServiceAccount | None = None
-    """Overrides the top-level `controlPlaneServiceAccount` for this cluster."""
     exempt: Exempt = Exempt()
     """Pools that roll out with no gate: Cluster API replaces their machines without permits.
 

@@ -58,7 +58,6 @@ NOTIFY_RECEIVER = _one_of(Notify)
 OBJECT_NAME = r"^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$"
 LABEL_VALUE = r"^[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$"
 PROVIDER = _one_of(PROVIDERS)
-SERVICE_ACCOUNT = f"^{_unanchored(DNS_LABEL)}/{_unanchored(OBJECT_NAME)}$"
 USER_NAME = r"^[A-Za-z0-9][-A-Za-z0-9_.:@/#]{0,252}$"
 BOOTLOADER = r"^(auto|dual-boot|grub|sd-boot)$"
 NOT_BLANK = r"\S"
@@ -89,7 +88,6 @@ PATTERN_DESCRIPTIONS = {
     NOT_BLANK: "text that is not empty",
     PROVIDER: f"one of {', '.join(PROVIDERS)} (other: an unsupported control plane, such as RKE2)",
     USER_NAME: "a Kubernetes user name like system:serviceaccount:capi-system:capi-manager",
-    SERVICE_ACCOUNT: "a ServiceAccount as NAMESPACE/NAME",
     DNS_LABEL: "up to 63 lowercase letters, digits and hyphens",
     LABEL_VALUE: "a label value: up to 63 letters, digits, hyphens, underscores and dots",
     KIND: "a kind like MetalMachine",
@@ -114,7 +112,6 @@ PATTERN_DESCRIPTIONS = {
 Name = Annotated[str, Field(pattern=DNS_LABEL)]
 KindName = Annotated[str, Field(pattern=KIND)]
 Provider = Annotated[str, Field(pattern=PROVIDER)]
-ServiceAccount = Annotated[str, Field(pattern=SERVICE_ACCOUNT)]
 Version = Annotated[str, Field(pattern=VERSION)]
 TalosVersion = Annotated[str, Field(pattern=TALOS_VERSION)]
 

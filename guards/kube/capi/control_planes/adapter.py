@@ -39,7 +39,6 @@ class DeleteGate:
     """
 
     hook: str  # the annotation key of the provider's pre-terminate hook on a Machine
-    service_account: str  # the provider's, as NAMESPACE/NAME, in a default installation
 
 
 @dataclass(frozen=True, slots=True)

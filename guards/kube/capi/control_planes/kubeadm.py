@@ -121,10 +121,7 @@ KUBEADM = KubeadmAdapter(
     rollout_after_path=("spec", "rollout", "after"),
     config_path=_CONFIG_PATH,
     image="kubeadm-control-plane-controller",
-    gate=DeleteGate(
-        hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup",
-        service_account="capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager",
-    ),
+    gate=DeleteGate(hook="pre-terminate.delete.hook.machine.cluster.x-k8s.io/kcp-cleanup"),
     remediable=False,
     remediates_itself=True,
     event="kcp",

@@ -68,7 +68,7 @@ TALOS_COMMUNITY = TalosCommunityAdapter(
     immutable=((*MACHINE_TEMPLATE_REFERENCE, "apiGroup"), (*MACHINE_TEMPLATE_REFERENCE, "kind")),
     immutable_bootstrap=True,
     image=TALOS.image,
-    gate=DeleteGate(hook=CLEANUP_HOOK, service_account="cacppt-system/default"),
+    gate=DeleteGate(hook=CLEANUP_HOOK),
     remediable=True,
     remediates_itself=True,  # releases after v0.9 do
     event=TALOS.event,

@@ -138,4 +138,4 @@ def test_commit_whose_config_has_no_enforce_and_whose_overlay_has_no_gate_is_not
     analysis = analyze_git_range(".", "HEAD~1..")
     assert analysis.rollouts_by_cluster
     assert not analysis.worker_order_by_gated_cluster
-    assert [notice.level for notice in analysis.notices if notice.rule == "gate"] == [Level.INFO]
+    assert [notice.level for notice in analysis.notices if notice.rule == "gate"] == [Level.ERROR, Level.INFO]
