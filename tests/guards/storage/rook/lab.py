@@ -199,6 +199,16 @@ class Lab:
         """Drain a Node, with the noout that Rook then sets on its host, and let the successor join."""
         self.stop(node)
         self.ceph(f"osd set-group noout {host(node)}")
+        self.succeed(node, successor, wipe=wipe)
+
+    def cut_power(self, node: str) -> None:
+        """Kill a Node's OSDs without a drain, and report its kubelet as silent."""
+        self.stop(node)
+        silent = {"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+        self.admin.update_status(NODE, "", self.admin.get(NODE, "", node) | silent)
+
+    def succeed(self, node: str, successor: str, *, wipe: bool) -> None:
+        """Delete a Node whose OSDs have stopped, and let the successor join."""
         for number in self.numbers(node) if wipe else ():
             self.ceph.wipe(number)
         head = self.admin.get(NODE, "", node)["metadata"]

@@ -18,6 +18,7 @@ from guards.storage.steps import Refused
 from guards.storage.volumes import NODE
 from tests.guards.storage.rook.lab import Lab, healthy_lab, host
 from tests.guards.storage.rook.samples import NAMESPACE
+from tests.support.storage.wipes import unproven
 from tests.system.cluster.support.management import wait_for
 
 pytestmark = pytest.mark.cluster("tools")
@@ -103,6 +104,30 @@ def test_three_hosts_are_wiped_in_turn_without_losing_an_object(tmp_path: Path) 
             assert lab.after(node, successor, prepared).ok
             assert (lab.osds().keys(), len(lab.deployments(successor))) == (present, 1)
         assert not original & lab.osds().keys()
+
+
+@pytest.mark.deep
+@pytest.mark.parametrize("is_out", [False, True], ids=["down", "marked out"])
+def test_dead_one_of_three_hosts_is_proven_purged_and_rebuilt(tmp_path: Path, is_out: bool) -> None:
+    with healthy_lab(tmp_path, Disks.WIPED) as lab, lab.writing(), lab.client(KUBECONFIGS_SECRET) as reader:
+        numbers = lab.numbers("a")
+        lab.cut_power("a")
+        wait_for("peering", lambda: all(each.startswith("active+undersized") for each in lab.states()))
+        if is_out:  # as Ceph does after ten minutes
+            lab.ceph(f"osd out {numbers[0]}")
+        assert unproven(lab.entry, reader, "a", down_seconds=60) == ["rook-ceph/ceph"], "its status is from before"
+        assert not lab.passes()
+        assert unproven(lab.entry, reader, "a", down_seconds=90) == []
+
+        prepared = lab.before("a")
+        assert set(json.loads(prepared)["record"]["osds"]) == uuids(lab, "a")
+
+        lab.succeed("a", "d", wipe=True)
+        lab.purge("a", "d", prepared)
+        assert_nothing_is_left(lab, "a", numbers)
+        lab.provision("d")
+        assert lab.after("a", "d", prepared).ok
+        lab.settle()
 
 
 @pytest.mark.deep
