@@ -4,6 +4,7 @@ import pytest
 
 from guards.shared.check_specs import Check
 from guards.simulator import faults
+from guards.simulator.controllers.health_checks import add_health_check
 from tests.rollouts.preconditions.test_linstor import ENTRY, OnLinstor, api  # noqa: F401 - a fixture
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.rollouts.lab import HOUR, REPAIR
@@ -163,3 +164,26 @@ def test_no_proof_counts_in_the_first_minute(lab):
     lab.advance(31)
     run = replace(lab, repairAfter="1s")
     assert (run.exit, "may not have noticed" in run.log) == (0, True)
+
+
+def run_for_health_check(lab: OnLinstor, *, is_noticed: bool):
+    add_health_check(lab, "w", {"cluster.x-k8s.io/deployment-name": "w"}, 20, 0)
+    lab.plan("w-5", provision=200)
+    faults.cut_power(lab, "w-2")
+    if is_noticed:
+        lab.linstor.fail("w-2")
+    lab.advance(90)
+    return lab.roll(2 * HOUR, repair="true", repairAfter="1h")
+
+
+def test_health_check_replaces_a_proven_worker_without_repair_after(lab):
+    run = run_for_health_check(lab, is_noticed=True)
+    assert (run.exit, lab.removed, lab.urgent, lab._is_healthy()) == (0, ["w-2"], [], True), run.sentence
+    assert lab.granted_at("w-2") < 300
+
+
+def test_health_check_pages_with_a_command_that_works_if_nothing_is_proven(lab):
+    held = run_for_health_check(lab, is_noticed=False)
+    held.refused("last-copy")
+    assert (lab.removed, WORD in held.sentence) == ([], True)
+    assert (replace(lab, repairMachines="w-2", repairAfter="1h").exit, lab.removed) == (0, ["w-2"])
