@@ -14,15 +14,17 @@ _ACCOUNT_KEYS = ("controlPlaneServiceAccount", "control_plane_service_account")
 
 def migrate_config(config: object) -> object:
     """Return the top-level mapping without the keys that have gone."""
-    if not isinstance(config, dict):
-        return config
-    migrated = _without(config, (*_STOP_RULE_KEYS, *_ACCOUNT_KEYS))
-    if isinstance(clusters := config.get("clusters"), list):
-        migrated["clusters"] = [_without(each, _ACCOUNT_KEYS) if isinstance(each, dict) else each for each in clusters]
-    return migrated
+    return _without(config, (*_STOP_RULE_KEYS, *_ACCOUNT_KEYS))
 
 
-def _without(mapping: dict[str, Any], keys: tuple[str, ...]) -> dict[str, Any]:
+def migrate_cluster(entry: object) -> object:
+    """Return an entry of `clusters` without the keys that have gone."""
+    return _without(entry, _ACCOUNT_KEYS)
+
+
+def _without(mapping: object, keys: tuple[str, ...]) -> object:
+    if not isinstance(mapping, dict):
+        return mapping
     return {key: value for key, value in mapping.items() if key not in keys}
 
 

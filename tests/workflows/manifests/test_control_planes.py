@@ -14,7 +14,7 @@ from workflows.manifests.admission import objects
 from workflows.manifests.admission.health import build_health_checks
 from workflows.manifests.settings import format_site_values
 from workflows.sensor import trigger
-from workflows.site import Site
+from workflows.site import Cluster, Site
 
 METAL3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
 KUBEADM = {"controlPlaneProvider": "kubeadm"}
@@ -94,6 +94,7 @@ def test_admission_policy_does_not_depend_on_the_named_provider(provider: str) -
 @pytest.mark.parametrize("key", ["controlPlaneServiceAccount", "control_plane_service_account"])
 def test_file_that_names_the_account_of_a_provider_still_opens(key: str) -> None:
     assert site(KUBEADM | {key: "own/kcp"}, KUBEADM, **{key: "shared/kcp"}) == site(KUBEADM, KUBEADM)
+    assert Cluster(name="a", **{key: "own/kcp"}) == Cluster(name="a")
 
 
 def test_without_a_provider_the_roles_and_health_checks_cover_every_supported_one() -> None:

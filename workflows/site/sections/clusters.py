@@ -18,7 +18,7 @@ from pydantic.config import JsonDict
 from guards.kube.access import INFRA_GROUP, Kind, infrastructure_kind, not_infrastructure_reason
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
-from workflows.site.migrations import migrate_protect
+from workflows.site.migrations import migrate_cluster, migrate_protect
 from workflows.site.sections.checks import Checks
 from workflows.site.sections.forms import (
     API_VERSION,
@@ -235,6 +235,11 @@ class Cluster(ConfigSection):
         except ValidationError as error:
             errors = [*error.errors(), *errors]
         raise ValidationError.from_exception_data("Cluster", errors)
+
+    @model_validator(mode="before")
+    @classmethod
+    def _migrate(cls, entry: object) -> object:
+        return migrate_cluster(entry)
 
     @model_validator(mode="after")
     def _check_consistency(self) -> Cluster:
