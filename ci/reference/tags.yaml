@@ -608,8 +608,8 @@ teardown:
     need, or removes a cluster together with its protection. The tag also warns of a pool that is scaled to zero,
     and of new host labels that leave a pool too few hosts.
   do: Undo that change, or remove the machines in an earlier commit. Moving an object to another Application or Kustomization counts as
-    removing it, so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). **The gate cannot stop these changes, and
-    they can wipe several hosts at once.**
+    removing it, so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). `protect` rejects most of these deletions, but the
+    sync keeps retrying them. **Nothing stops a power-off, or a prune once the protection has ended.**
 twice:
   means: An object is defined or applied twice.
   do: Keep one definition, and let one Application, Kustomization or HelmRelease apply it. **The one that stops applying it may prune it.

@@ -5,11 +5,12 @@ import shlex
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from guards.shared.naming import policy_name
+from guards.kube.access import ROLLOUT_PERMIT
+from guards.shared.naming import permit_name, policy_name
 from workflows.exporter.changes import Change
 from workflows.exporter.overlay import OVERLAY_ROOT
 from workflows.exporter.setting_notes import collect_setting_notes
-from workflows.manifests.admission import crd, deletion, namespaces, protection
+from workflows.manifests.admission import crd, deletion, infrastructure, namespaces, protection
 from workflows.manifests.admission.objects import CRD_FILE, POLICY_FILE
 from workflows.manifests.argocd import PATCH_COMMAND
 from workflows.site import Site
@@ -24,11 +25,14 @@ _REMOVAL_WARNINGS = {
     protection.scale_policy_name(""): "Scale-downs in Namespace {} are no longer limited.",
     deletion.policy_name(""): "The Clusters in Namespace {} are no longer protected from deletion.",
     namespaces.policy_name(""): "Namespace {} is no longer protected from deletion.",
+    infrastructure.policy_name(""): "The hosts, infrastructure and CRDs of the machines in {} can be deleted.",
 }
 """The warning for an export that removes an admission policy binding, by the prefix of the binding's name.
 
 Given an empty name, each `policy_name` function returns only its prefix.
 """
+_POLICY = "ValidatingAdmissionPolicy"
+_BINDING = "ValidatingAdmissionPolicyBinding"
 
 
 def collect_gate_notes(site: Site, root: Path, changes: Iterable[Change]) -> Iterator[str]:
@@ -57,22 +61,38 @@ def crd_install_note(root: Path) -> str:
 
 def _removed_binding_notes(change: Change) -> Iterator[str]:
     """Yield one warning about all the protection that ends because the export removes policy bindings."""
+    bindings = _find_removed(_BINDING, change)
+    if not bindings:
+        return
+
     effects = []
-    bindings = []
     for prefix, effect in _REMOVAL_WARNINGS.items():
-        if removed := sorted(_find_binding_names(prefix, change.old) - _find_binding_names(prefix, change.new)):
-            # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
-            subjects = ", ".join(binding.removeprefix(prefix).replace(".", "/", 1) for binding in removed)
-            effects.append(effect.format(subjects))
-            bindings += removed
-    if bindings:
-        yield (
-            f"{' '.join(effects)} If you did not intend that, correct the config file and export again. "
-            f"Unless your GitOps tool prunes: kubectl delete validatingadmissionpolicybinding {' '.join(bindings)}"
-        )
+        # After its prefix, a binding's name is NAMESPACE.CLUSTER or only NAMESPACE.
+        subjects = [name.removeprefix(prefix).replace(".", "/", 1) for name in bindings if name.startswith(prefix)]
+        if subjects:
+            effects.append(effect.format(", ".join(subjects)))
+    yield (
+        f"{' '.join(effects)} If you did not intend that, correct the config file and export again. "
+        "Argo CD and Flux do not prune the gate either, so delete these objects once the export is applied: "
+        f"{' && '.join(_list_removal_commands(bindings, _find_removed(_POLICY, change)))}"
+    )
 
 
-def _find_binding_names(prefix: str, text: str | None) -> set[str]:
-    """Return the names of the policy bindings in an exported file that start with `prefix`."""
-    pattern = rf"^kind: ValidatingAdmissionPolicyBinding\nmetadata:\n  name: ({re.escape(prefix)}[a-z0-9.-]+)$"
-    return set(re.findall(pattern, text or "", re.MULTILINE))
+def _list_removal_commands(bindings: list[str], policies: list[str]) -> Iterator[str]:
+    """Yield the commands that delete the bindings, the policies, and the RolloutPermit of each gate that ends."""
+    yield f"kubectl delete {_BINDING.lower()} {' '.join(bindings)}"
+    if policies:
+        yield f"kubectl delete {_POLICY.lower()} {' '.join(policies)}"
+
+    gates = [name.removeprefix(policy_name("")) for name in bindings if name.startswith(policy_name(""))]
+    if gates:
+        yield "sleep 5"  # the API server enforces a deleted policy for a moment, and `protect` keeps the RolloutPermit
+    for gate in gates:
+        namespace, _, cluster = gate.partition(".")
+        yield f"kubectl -n {namespace} delete --ignore-not-found {ROLLOUT_PERMIT.resource} {permit_name(cluster)}"
+
+
+def _find_removed(kind: str, change: Change) -> list[str]:
+    """Return the names of the objects of one kind that an exported file has lost."""
+    pattern = re.compile(rf"^kind: {kind}\nmetadata:\n  name: ([a-z0-9.-]+)$", re.MULTILINE)
+    return sorted(set(pattern.findall(change.old or "")) - set(pattern.findall(change.new or "")))

@@ -12,7 +12,7 @@ from functools import partial
 from guards.exits import Exit
 from guards.kube.access import CRON_WORKFLOW, LEASE, ROLLOUT_PERMIT, WORKFLOW, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import Conflict, NotFound, NotServed
+from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed
 from guards.shared.messages.cli_hints import cli_hint
 from guards.shared.naming import BACKSTOP_NAME, attention_lease_name, drill_metadata, lease_name, permit_name
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, POLICY
@@ -30,6 +30,9 @@ _ACTIVE_SELECTOR = "workflows.argoproj.io/completed!=true"
 _GATE_KINDS = (BINDING.name, POLICY.name, ROLLOUT_PERMIT.name, CRD.name)
 _ROLE_BINDING = Kind("RoleBinding", "rbac.authorization.k8s.io", "rolebindings", ("v1",))
 _DELETE_ATTEMPTS = 5
+_PROTECTED_KINDS = (ROLLOUT_PERMIT.name, CRD.name)
+_POLICY_LAG_SECONDS = 2
+"""The pause after a rejected deletion. The API server enforces a deleted policy of `protect` for about a second."""
 _PERMIT_CRD = ObjectReference(f"{CRD.group}/v1", CRD.name, ALL_NAMESPACES, crd.NAME)
 _GATE_REMOVAL_WARNINGS = (
     "From then on, nothing holds a rollout, and the next sync applies whatever `protect` has rejected.",
@@ -203,10 +206,17 @@ def _delete_all(client: Client, references: list[ObjectReference]) -> None:
 
 def _delete_with_retries(client: Client, reference: ObjectReference) -> None:
     for _ in range(_DELETE_ATTEMPTS - 1):
-        with suppress(Conflict):  # Argo keeps writing the status of a CronWorkflow and of its passes
+        try:
             _delete_once(client, reference)
+        except Conflict:  # Argo keeps writing the status of a CronWorkflow and of its passes
+            continue
+        except Forbidden:
+            if reference.kind not in _PROTECTED_KINDS:
+                raise
+            client.wait(_POLICY_LAG_SECONDS)
+        else:
             return
-    _delete_once(client, reference)  # the last attempt lets a Conflict propagate
+    _delete_once(client, reference)  # the last attempt lets the error propagate
 
 
 def _delete_once(client: Client, reference: ObjectReference) -> None:

@@ -7,6 +7,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   paramKind:
@@ -286,6 +289,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: capi-rollout-gate.default
   validationActions:
@@ -309,6 +315,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   paramKind:
@@ -505,6 +514,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   paramKind:
@@ -618,6 +630,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -655,7 +670,168 @@ spec:
   - expression: |-
       variables.empty || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
       || oldObject.metadata.?annotations[?'capi-rollout/allow-deletion'].orValue('') == oldObject.metadata.uid
-    messageExpression: "'protected by capi-rollout: deleting Cluster ' + oldObject.metadata.name + ' removes all its machines at once. To allow it: kubectl -n default annotate --overwrite clusters.cluster.x-k8s.io ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    messageExpression: "'protected by capi-rollout: deleting Cluster ' + oldObject.metadata.name + ' removes all its machines at once. To allow it: kubectl -n default annotate --overwrite ' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: capi-rollout-protect-infrastructure.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  failurePolicy: Fail
+  paramKind:
+    apiVersion: cluster.x-k8s.io/v1beta2
+    kind: Machine
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: default
+      matchExpressions:
+      - key: capi-rollout/gate
+        operator: NotIn
+        values:
+        - disabled
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - infrastructure.cluster.x-k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - "*"
+      scope: "*"
+    - apiGroups:
+      - metal3.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - baremetalhosts
+      scope: "*"
+    - apiGroups:
+      - metal.sidero.dev
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - servers
+      scope: "*"
+    - apiGroups:
+      - tinkerbell.org
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - hardware
+      scope: "*"
+    - apiGroups:
+      - capi-rollout.github.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - rolloutpermits
+      scope: "*"
+  matchConditions:
+  - name: not-yet-allowed
+    expression: |-
+      !(has(oldObject.metadata.deletionTimestamp)
+      || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
+      || oldObject.metadata.?annotations[?'capi-rollout/allow-deletion'].orValue('') == oldObject.metadata.uid)
+  variables:
+  - name: kind
+    expression: request.kind.kind
+  - name: machine
+    expression: |-
+      // The Machine's infrastructure machine, as NAMESPACE/NAME.
+      params.metadata.namespace + '/' + params.spec.infrastructureRef.name
+  - name: isItsInfrastructure
+    expression: |-
+      variables.kind == params.spec.infrastructureRef.kind
+      ? oldObject.metadata.name == params.spec.infrastructureRef.name
+      : variables.kind == 'ServerBinding'
+      ? oldObject.?spec.?metalMachineRef.?namespace.orValue('') + '/' + oldObject.?spec.?metalMachineRef.?name.orValue('')
+        == variables.machine
+      : variables.kind.endsWith('Cluster') && oldObject.metadata.?ownerReferences.orValue([])
+        .exists(owner, owner.kind == 'Cluster' && owner.name == params.spec.clusterName)
+  - name: isItsHost
+    expression: |-
+      variables.kind in ['BareMetalHost', 'Server', 'Hardware', 'HetznerBareMetalHost'] && (
+        variables.kind == 'Server' ? params.spec.?providerID.orValue('') == 'sidero://' + oldObject.metadata.name
+        : variables.kind == 'Hardware'
+        ? oldObject.metadata.?labels[?'v1alpha1.tinkerbell.org/ownerNamespace'].orValue('') + '/'
+          + oldObject.metadata.?labels[?'v1alpha1.tinkerbell.org/ownerName'].orValue('') == variables.machine
+        : oldObject.?spec.?consumerRef.?kind.orValue('') == params.spec.infrastructureRef.kind
+          && oldObject.spec.consumerRef.?name.orValue('') == params.spec.infrastructureRef.name)
+  validations:
+  - expression: |-
+      // Cluster API deletes the infrastructure of a Machine that is being deleted.
+      !variables.isItsInfrastructure || has(params.metadata.deletionTimestamp)
+    messageExpression: "'protected by capi-rollout: Machine ' + params.metadata.name + ' of Cluster ' + params.spec.clusterName + ' needs ' + variables.kind + ' ' + oldObject.metadata.name + ', and deleting it can wipe that machine without a drain or a permit. To allow it: kubectl -n default annotate --overwrite ' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    reason: Forbidden
+  - expression: |-
+      // The host stays until the Machine is gone, or a retried prune would wipe it in the middle of its drain.
+      !variables.isItsHost
+    messageExpression: "'protected by capi-rollout: ' + variables.kind + ' ' + oldObject.metadata.name + ' is the host of Machine ' + params.metadata.name + ', and deleting it can wipe that machine without a drain or a permit. Keep it until the Machine is gone. To allow it: kubectl -n default annotate --overwrite ' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    reason: Forbidden
+  - expression: "variables.kind != 'RolloutPermit' || oldObject.metadata.name != 'capi-rollout-' + params.spec.clusterName"
+    messageExpression: "'protected by capi-rollout: ' + variables.kind + ' ' + oldObject.metadata.name + ' has the safety records of Cluster ' + params.spec.clusterName + ', which still has machines. To allow it: kubectl -n default annotate --overwrite ' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: capi-rollout-protect-crds.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-4"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - apiextensions.k8s.io
+      apiVersions:
+      - "*"
+      operations:
+      - DELETE
+      resources:
+      - customresourcedefinitions
+      scope: Cluster
+  matchConditions:
+  - name: not-yet-allowed
+    expression: |-
+      !(has(oldObject.metadata.deletionTimestamp)
+      || oldObject.metadata.?annotations[?'clusterctl.cluster.x-k8s.io/delete-for-move'].hasValue()
+      || oldObject.metadata.?annotations[?'capi-rollout/allow-deletion'].orValue('') == oldObject.metadata.uid)
+  validations:
+  - expression: |-
+      !(oldObject.metadata.name in ['clusters.cluster.x-k8s.io', 'machinedeployments.cluster.x-k8s.io', 'machinesets.cluster.x-k8s.io', 'machines.cluster.x-k8s.io', 'rolloutpermits.capi-rollout.github.io', 'baremetalhosts.metal3.io', 'servers.metal.sidero.dev', 'hardware.tinkerbell.org', 'hetznerbaremetalhosts.infrastructure.cluster.x-k8s.io']
+      || oldObject.spec.group == 'controlplane.cluster.x-k8s.io' && oldObject.spec.names.kind.endsWith('ControlPlane')
+      || oldObject.spec.group in ['infrastructure.cluster.x-k8s.io']
+        && oldObject.spec.names.kind.matches('(Machine|Cluster|^ServerBinding)$'))
+    messageExpression: "'protected by capi-rollout: deleting CRD ' + oldObject.metadata.name + ' deletes every ' + oldObject.spec.names.kind + ', which can cost a cluster all its machines at once. Check first that no cluster uses that kind. To allow it: kubectl annotate --overwrite ' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + ' capi-rollout/allow-deletion=' + oldObject.metadata.uid"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -666,6 +842,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: capi-rollout-protect.default
   validationActions:
@@ -689,6 +868,9 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: capi-rollout-protect-scale.default
   validationActions:
@@ -709,7 +891,53 @@ metadata:
     app.kubernetes.io/part-of: capi-rollout
   annotations:
     argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   policyName: capi-rollout-protect-cluster.default
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: capi-rollout-protect-infrastructure.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  policyName: capi-rollout-protect-infrastructure.default
+  validationActions:
+  - Deny
+  paramRef:
+    selector:
+      matchExpressions:
+      - key: cluster.x-k8s.io/cluster-name
+        operator: In
+        values:
+        - homelab
+      - key: cluster.x-k8s.io/pool-name
+        operator: DoesNotExist
+    namespace: default
+    parameterNotFoundAction: Allow
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: capi-rollout-protect-crds.default
+  labels:
+    app.kubernetes.io/part-of: capi-rollout
+  annotations:
+    argocd.argoproj.io/sync-wave: "-3"
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec:
+  policyName: capi-rollout-protect-crds.default
   validationActions:
   - Deny

@@ -3,6 +3,7 @@ checkout.
 """
 
 import json
+import re
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -43,9 +44,15 @@ class Repository:
         assert done.returncode == 0, f"{script}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
         return done.stdout.strip()
 
-    def export(self) -> None:
+    def export(self) -> str:
+        """Export the config, and return what that prints."""
         (self.path / "rollout.yaml").write_text(json.dumps(self.config, indent=2))
-        self.shell("capi-rollout export")
+        return self.shell("capi-rollout export 2>&1")
+
+    def delete_leftovers(self, printed: str) -> None:
+        """Run the command that an export has printed for the objects of a gate that has ended."""
+        (command,) = re.findall(r"once the export is applied: (.*)", printed)
+        self.shell(command)
 
     def commit(self) -> str:
         """Commit all changes and return the revision."""

@@ -81,6 +81,7 @@ def test_emergency_namespace_label_disables_a_broken_gate_despite_argo_cd_self_h
     site.hold_workers()
     repository.shell("sed -i /gate-permits.yaml/d overlay/management/capi-rollout/kustomization.yaml")
     site.argocd.sync(repository.commit())
+    lab.kubectl("delete", "rolloutpermit", PERMIT)
     wait_for("the gate to fail closed", lambda: "failed to configure binding" in site.rejection())
     # Other tests share the CRD. To the API server, a parameter kind that it does not serve is the same failure.
     repository.shell("sed -i 's/kind: RolloutPermit/kind: Missing/' overlay/management/capi-rollout/gate-policy.yaml")
@@ -99,11 +100,13 @@ def test_emergency_namespace_label_disables_a_broken_gate_despite_argo_cd_self_h
     wait_for("the gate to be configured again", lambda: not site.rejection())
 
 
-def test_disabling_enforce_mode_prunes_the_gate_and_blocks_nothing(site: Installation) -> None:
+def test_watch_mode_blocks_nothing_once_the_printed_command_has_deleted_the_gate(site: Installation) -> None:
     lab = site.lab
     site.hold_workers()
     site.repository.config["enforce"] = False
+    printed = site.repository.export()
     site.publish()
+    site.repository.delete_leftovers(printed)
 
     left = lab.kubectl("get", "validatingadmissionpolicies,validatingadmissionpolicybindings", "-o", "name")
     assert lab.namespace not in left

@@ -20,9 +20,10 @@ pytestmark = pytest.mark.gitops
 PAUSED = "cluster.x-k8s.io/paused"
 
 
-def write(site: Path, config: Object) -> None:
+def write(site: Path, config: Object) -> tuple[str, ...]:
+    """Export the config, and return the notes."""
     site.write_text(json.dumps(config))
-    export(load(site), site.parent)
+    return export(load(site), site.parent).notes
 
 
 def correct_drift(flux: Flux, kustomization: str, kind: str, name: str) -> Object:
@@ -82,9 +83,10 @@ def test_enforce_mode_works_under_flux_from_installation_to_pruning(flux: Flux, 
     overrides = correct_drift(flux, "capi-rollout", "rolloutpermits", PERMIT)["status"]["overrides"]
     assert overrides.keys() == {f"MachineDeployment/{WEB}", f"TalosControlPlane/{CP}"}
 
-    write(site, config | {"enforce": False})
+    (note,) = (each for each in write(site, config | {"enforce": False}) if each.startswith("The gate ends"))
     flux.publish(tmp_path)
     flux.reconcile("capi-rollout")
+    management.run("sh", "-c", note.partition("once the export is applied: ")[2])
     assert namespace not in lab.kubectl("get", "validatingadmissionpolicies,validatingadmissionpolicybindings")
     assert management.list("rolloutpermits", namespace) == []  # fails without the CRD
 

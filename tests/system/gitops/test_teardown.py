@@ -55,10 +55,10 @@ def drop_cluster(repository: Repository, namespace: str) -> None:
     repository.export()
 
 
-def remove_gate(repository: Repository) -> None:
-    """Do the first step of the documented uninstall."""
+def remove_gate(repository: Repository) -> str:
+    """Change to watch mode, and return what the export prints."""
     repository.config.update(enforce=False, protect=False)
-    repository.export()
+    return repository.export()
 
 
 def is_refused(repository: Repository) -> list[bool]:
@@ -85,12 +85,13 @@ def delete_cluster(lab: Lab, repository: Repository) -> None:
     wait_for("the empty Namespace to be admitted", lambda: not refusal(lab))
 
 
-def wait_nothing_left(management: Management, namespace: str) -> None:
+def wait_nothing_left(management: Management, namespace: str, repository: Repository, printed: str) -> None:
     def is_gone() -> bool:
         return not management.kubectl("get", "namespace", namespace, "--ignore-not-found")
 
     wait_for("the Namespace to be deleted", is_gone, 240, 2)
-    wait_for("the policies to be pruned", lambda: not provision.admission_objects(management, namespace))
+    repository.delete_leftovers(printed)
+    assert provision.admission_objects(management, namespace) == []
 
 
 def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site: Installation) -> None:
@@ -108,9 +109,10 @@ def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site
 
     protect()
     with removing_no_machine(lab):
-        remove_gate(repository)
+        printed = remove_gate(repository)
         assert is_refused(repository) == [False, False]
         site.publish()
+        repository.delete_leftovers(printed)
         assert provision.admission_objects(lab.management, lab.namespace) == []
     protect()
 
@@ -133,11 +135,11 @@ def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site
     wait_for("Argo CD to see the commit", lambda: argocd.statuses()[CLUSTER]["sync"]["revision"] == revision)
     delete_cluster(lab, repository)
 
-    remove_gate(repository)
+    printed = remove_gate(repository)
     drop_namespace(repository)
     assert is_refused(repository) == [False, False]
     push()
-    wait_nothing_left(lab.management, lab.namespace)
+    wait_nothing_left(lab.management, lab.namespace, repository, printed)
 
 
 def add_platform(flux: Flux, repository: Repository) -> None:
@@ -184,8 +186,9 @@ def test_flux_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(
 
         protect()
         with removing_no_machine(lab):
-            remove_gate(repository)
+            printed = remove_gate(repository)
             push("capi-rollout")
+            repository.delete_leftovers(printed)
             assert provision.admission_objects(management, namespace) == []
         protect()
 
@@ -202,8 +205,8 @@ def test_flux_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(
         push(CLUSTER)  # the documented Kustomization does not prune
         delete_cluster(lab, repository)
 
-    remove_gate(repository)
+    printed = remove_gate(repository)
     drop_namespace(repository)
     assert is_refused(repository) == [False, False]
     push()
-    wait_nothing_left(management, namespace)
+    wait_nothing_left(management, namespace, repository, printed)

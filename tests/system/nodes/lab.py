@@ -117,6 +117,10 @@ class Lab:
     def uninstall(self) -> None:
         """Undo `install`, and delete the runs with what they stored."""
         self.management("delete", "workflows", "--all")
+        policies = self.folder / "overlay/management/capi-rollout/gate-policy.yaml"
+        if policies.exists():  # `protect` keeps the RolloutPermit and its CRD
+            self.management("delete", "--ignore-not-found", "-f", str(policies))
+            threading.Event().wait(5)  # the API server enforces deleted policies for up to a second more
         for each in ("capi-rollout", "argo-workflows"):
             folder = str(self.folder / "overlay/management" / each)
             execute(
@@ -124,7 +128,6 @@ class Lab:
             )
         self.management("delete", f"lease/capi-rollout-{self.name}", "--ignore-not-found")
         shutil.rmtree(self.folder / "overlay")
-        threading.Event().wait(5)  # the API server enforces deleted policies for up to a second more
 
     def guard(self, storage: str, *lines: str) -> None:
         """Install the default safeguards, with this one `storage` entry and these other lines in rollout.yaml."""

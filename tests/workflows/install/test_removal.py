@@ -6,10 +6,11 @@ import pytest
 
 from guards.kube.access import LEASE
 from guards.kube.api.client import Client
-from guards.kube.errors import Conflict, NotFound
+from guards.kube.errors import Conflict, Forbidden, NotFound
 from guards.shared.naming import drill_metadata
 from tests.workflows.manifests.test_control_planes import site
 from workflows.install import removal
+from workflows.install.objects import ObjectReference
 from workflows.live.batching import MAX_SINGLE_GETS
 from workflows.terminal.problem import CommandError
 
@@ -33,6 +34,18 @@ def test_run_that_the_last_pass_has_started_ends_uninstall():
         removal._stop_backstop(client, site())
     deleted = [call.args[2] for call in client.delete.call_args_list]
     assert deleted == ["capi-rollout-backstop", "capi-rollout-backstop", "capi-rollout-backstop-run", "pass"]
+
+
+def test_rollout_permit_is_deleted_once_the_api_server_has_dropped_its_policy():
+    client = create_autospec(Client, instance=True)
+    permit = ObjectReference("capi-rollout.github.io/v1alpha1", "RolloutPermit", "default", "capi-rollout-a")
+    client.delete.side_effect = [Forbidden("protected"), None]
+    removal._delete_all(client, [permit])
+    assert (client.delete.call_count, client.wait.call_count) == (2, 1)
+
+    client.delete.side_effect = Forbidden("no such right")
+    with pytest.raises(Forbidden):
+        removal._delete_all(client, [permit])
 
 
 @pytest.mark.thorough

@@ -130,7 +130,12 @@ def test_export_prints_the_kubectl_command_to_run_when_enforce_mode_is_turned_on
 
     (disabled,) = export(watch_site, tmp_path).notes
     assert disabled.startswith("The gate ends for default/homelab."), "a misspelt name has the same effect"
-    assert disabled.endswith("kubectl delete validatingadmissionpolicybinding capi-rollout-gate.default.homelab")
+    assert disabled.partition("applied: ")[2].split(" && ") == [
+        "kubectl delete validatingadmissionpolicybinding capi-rollout-gate.default.homelab",
+        "kubectl delete validatingadmissionpolicy capi-rollout-gate.default",
+        "sleep 5",
+        "kubectl -n default delete --ignore-not-found rolloutpermits.capi-rollout.github.io capi-rollout-homelab",
+    ]
     assert list(tmp_path.rglob("gate-*")) == []
 
 

@@ -1,7 +1,7 @@
 """Detect a commit that removes or powers off a host that is in use, or relabels one that a pool needs.
 
-A host is the object for a physical server, such as a BareMetalHost. If it is removed, its Node is not drained first,
-and the gate cannot stop it.
+A host is the object for a physical server, such as a BareMetalHost. If it is removed, its Node is not drained first.
+`protect` rejects that deletion, but the sync then keeps failing, and nothing rejects a power-off.
 
 The severity depends on what happens to the live object:
 

@@ -6,5 +6,6 @@ wraps the rules into a policy, and `objects` lists all that is exported.
 
 `withdrawal` limits what the backstop may write. Only a real API server tests it, because the simulator has no users.
 
-The key `protect` adds the policies of `protection`, and `protect: strict` those of `deletion` and `namespaces`.
+The key `protect` adds the policies of `protection` (pools), `deletion` (Clusters), `namespaces`, `infrastructure`
+(hosts, infrastructure objects and RolloutPermits) and `definitions` (CRDs).
 """

@@ -5,7 +5,7 @@ separate policy.
 
 To allow a deletion, the operator annotates the Cluster. Unlike an override in the RolloutPermit, the annotation
 works if the RolloutPermit is missing, does not open the gate for any pool, and disappears together with the
-Cluster.
+Cluster. The same annotation allows the deletions that `infrastructure` and `definitions` reject.
 """
 
 from collections.abc import Sequence
@@ -17,10 +17,18 @@ from workflows.manifests.admission.protection import DELETE_FOR_MOVE_ANNOTATION
 from workflows.manifests.metadata import Manifest
 
 ALLOW_DELETION_ANNOTATION = f"{KEY_PREFIX}allow-deletion"
-"""The annotation that allows a Cluster's deletion.
+"""The annotation that allows the deletion of a Cluster, or of an object that its machines need.
 
-Its value must be the Cluster's UID, so the annotation has no effect if it is copied to another Cluster.
+Its value must be the object's UID, so the annotation has no effect if it is copied to another object.
 """
+_IS_ALLOWED = f"""\
+oldObject.metadata.?annotations[?'{DELETE_FOR_MOVE_ANNOTATION}'].hasValue()
+|| oldObject.metadata.?annotations[?'{ALLOW_DELETION_ANNOTATION}'].orValue('') == oldObject.metadata.uid"""
+NOT_YET_ALLOWED = {
+    "name": "not-yet-allowed",
+    "expression": f"!(has(oldObject.metadata.deletionTimestamp)\n|| {_IS_ALLOWED})",
+}
+"""A match condition that skips a deletion that has begun, or that a person or `clusterctl move` has asked for."""
 
 # `[VALUE].all(status, ...)` only gives VALUE the name `status`.
 _HAS_NO_MACHINES = """\
@@ -28,9 +36,7 @@ _HAS_NO_MACHINES = """\
 [oldObject.?status.?v1beta2.orValue(oldObject.?status.orValue({}))].all(status,
   status.?workers.?replicas.orValue(0) == 0 && status.?controlPlane.?replicas.orValue(
     oldObject.?spec.?controlPlaneRef.hasValue() || oldObject.?spec.?topology.hasValue() ? 1 : 0) == 0)"""
-_MAY_BE_DELETED = f"""\
-variables.empty || oldObject.metadata.?annotations[?'{DELETE_FOR_MOVE_ANNOTATION}'].hasValue()
-|| oldObject.metadata.?annotations[?'{ALLOW_DELETION_ANNOTATION}'].orValue('') == oldObject.metadata.uid"""
+_MAY_BE_DELETED = f"variables.empty || {_IS_ALLOWED}"
 
 
 def policy_name(namespace: str) -> str:
@@ -51,24 +57,26 @@ def policy_spec(namespace: str, clusters: Sequence[str]) -> Manifest:
     is_protected = f"oldObject.metadata.name in {list(clusters)} && !has(oldObject.metadata.deletionTimestamp)"
     constraints = policy.match_constraints(namespace, clusters=())
     rules = [policy.resource_rule("DELETE", CAPI_GROUP, CLUSTER.plural)]
+    cause = "deleting Cluster ' + oldObject.metadata.name + ' removes all its machines at once"
     return {
         "failurePolicy": "Fail",
         "matchConstraints": constraints | {"objectSelector": {}, "resourceRules": rules},
         "matchConditions": [{"name": "protected", "expression": is_protected}],
         "variables": [{"name": "empty", "expression": _HAS_NO_MACHINES}],
-        "validations": [
-            {"expression": _MAY_BE_DELETED, "messageExpression": _message_expression(namespace), "reason": "Forbidden"}
-        ],
+        "validations": [build_validation(_MAY_BE_DELETED, cause, namespace)],
     }
 
 
-def _message_expression(namespace: str) -> str:
-    """Return the rejection message as CEL, with the Cluster's name and UID filled in by the API server."""
-    command = allow_deletion_command(namespace, "<name>", uid="<uid>")
-    cause = "deleting Cluster <name> removes all its machines at once"
-    text = f"protected by capi-rollout: {cause}. To allow it: {command}"
-    literals = [f"'{part}'" for part in text.removesuffix("<uid>").split("<name>")]
-    return " + oldObject.metadata.name + ".join(literals) + " + oldObject.metadata.uid"
+def build_validation(expression: str, cause: str, namespace: str = "") -> Manifest:
+    """Return a validation whose rejection gives the cause, and the command that allows this one deletion.
+
+    `cause` is part of a CEL string, into which `' + EXPRESSION + '` inserts a value.
+    """
+    kubectl = f"kubectl -n {namespace}" if namespace else "kubectl"
+    target = "' + request.resource.resource + '.' + request.resource.group + ' ' + oldObject.metadata.name + '"
+    command = f"{kubectl} annotate --overwrite {target} {ALLOW_DELETION_ANNOTATION}="
+    message = f"'protected by capi-rollout: {cause}. To allow it: {command}' + oldObject.metadata.uid"
+    return {"expression": expression, "messageExpression": message, "reason": "Forbidden"}
 
 
 def binding_spec(namespace: str) -> Manifest:

@@ -3,15 +3,14 @@
 Each namespace gets one gate policy, which rejects the removal of a machine without a permit. Each cluster gets a
 RolloutPermit and a binding to that policy. `protect` adds further policies against deletions and large scale-downs.
 
-Argo CD applies the bindings last and prunes them first, because a binding without its RolloutPermit rejects every
-update of the cluster's Machines and MachineSets. The gate's sync waves all come before those of a cluster's own
-manifests (-2 to 0).
+Argo CD applies the bindings last, because a binding without its RolloutPermit rejects every update of the cluster's
+Machines and MachineSets. The gate's sync waves all come before those of a cluster's own manifests (-2 to 0).
 """
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.naming import CLUSTER_LABEL, binding_name, permit_name, policy_name
-from workflows.manifests.admission import crd, deletion, namespaces, policy, protection
+from workflows.manifests.admission import crd, definitions, deletion, infrastructure, namespaces, policy, protection
 from workflows.manifests.metadata import PART_OF_LABELS, SYNC_WAVE, Manifest, build_manifest
 from workflows.site import Cluster, Site, strict
 
@@ -32,7 +31,10 @@ _NEVER_PRUNED = {
     "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
     "kustomize.toolkit.fluxcd.io/prune": "disabled",
 }
-"""Annotations that stop GitOps tools from pruning the CRD, which would delete every installation's RolloutPermits."""
+"""Annotations that stop GitOps tools from pruning an object of the gate, which would release every held rollout.
+
+No admission policy can protect a policy or a binding. `export` prints the command that deletes those that it drops.
+"""
 
 
 def build_gate_files(site: Site) -> dict[str, list[Manifest]]:
@@ -58,7 +60,7 @@ def build_crd() -> Manifest:
     It deliberately has no clusterctl label. That label would make `clusterctl move` delete RolloutPermits that the
     admission policy still needs.
     """
-    metadata = _metadata(crd.NAME, _CRD_WAVE, _NEVER_PRUNED)
+    metadata = _metadata(crd.NAME, _CRD_WAVE)
     return build_manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", metadata, spec=crd.build_spec())
 
 
@@ -67,8 +69,9 @@ def build_rollout_permit(site: Site, cluster: Cluster) -> Manifest:
 
     With `protect`, its metadata also holds the limits of a scale-down, and the exempt and the held pools.
     """
+    metadata = _metadata(permit_name(cluster.name), _PERMIT_WAVE)
     # In the first sync, the CRD does not exist yet when Argo CD makes its dry run.
-    metadata = _metadata(permit_name(cluster.name), _PERMIT_WAVE, {_SYNC_OPTIONS: "SkipDryRunOnMissingResource=true"})
+    metadata["annotations"][_SYNC_OPTIONS] += ",SkipDryRunOnMissingResource=true"
     metadata |= {"namespace": cluster.namespace, "labels": PART_OF_LABELS | {CLUSTER_LABEL: cluster.name}}
 
     if site.protects(cluster):
@@ -115,6 +118,15 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
         name = namespaces.policy_name(namespace)
         policies.append(_policy_manifest(name, namespaces.policy_spec(namespace)))
         bindings.append(_binding_manifest(name, namespaces.binding_spec(namespace)))
+
+    groups = [provider.group for cluster in site.clusters_in(namespace) for provider in cluster.infrastructure]
+    name = infrastructure.policy_name(namespace)
+    policies.append(_policy_manifest(name, infrastructure.policy_spec(namespace, groups)))
+    bindings.append(_binding_manifest(name, infrastructure.binding_spec(namespace, protected_names)))
+
+    name = definitions.policy_name(namespace)
+    policies.append(_policy_manifest(name, definitions.policy_spec(groups)))
+    bindings.append(_binding_manifest(name, definitions.binding_spec(namespace)))
     return policies + bindings
 
 
@@ -146,8 +158,5 @@ def _binding_manifest(name: str, spec: Manifest) -> Manifest:
     return build_manifest(_ADMISSION_API_VERSION, "ValidatingAdmissionPolicyBinding", metadata, spec=spec)
 
 
-def _metadata(name: str, wave: int, annotations: dict[str, str] | None = None) -> Manifest:
-    all_annotations = {SYNC_WAVE: str(wave)}
-    if annotations:
-        all_annotations |= annotations
-    return {"name": name, "labels": dict(PART_OF_LABELS), "annotations": all_annotations}
+def _metadata(name: str, wave: int) -> Manifest:
+    return {"name": name, "labels": dict(PART_OF_LABELS), "annotations": {SYNC_WAVE: str(wave)} | _NEVER_PRUNED}

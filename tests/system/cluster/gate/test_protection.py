@@ -56,7 +56,7 @@ def delete_cluster(lab: Lab) -> None:
     delete = "delete", "cluster", CLUSTER, "--wait=false"
     lab.execute(rejection(lab, *delete).partition("To allow it: ")[2])
     accept(lab, *delete)
-    kinds = f"clusters,{lab.control_planes},machinedeployments,machinesets,machines"
+    kinds = f"clusters,{lab.control_planes},machinedeployments,machinesets,machines,devmachines,devclusters"
     wait_for("the Cluster and its pools to be deleted", lambda: not lab.kubectl("get", kinds, "-o", "name"), 150, 2)
 
 
@@ -73,6 +73,8 @@ def test_pruning_a_renamed_pool_is_rejected_until_the_gate_is_opened_for_that_po
     assert f"MachineDeployment {WEB} has 2 machine(s), and deleting it removes them all at once" in message
     rejection(lab, "scale", "machinedeployment", WEB, "--replicas=0")
     rejection(lab, "delete", lab.control_planes, CP, "--wait=false")
+    for kind in ("devmachines", "devclusters", "rolloutpermits"):
+        rejection(lab, "delete", kind, "--all", "--wait=false")
     lab.assert_held(5)
     assert lab.machines(WEB) == old
     doctor = json.loads(lab.management.workflows("doctor", "--site", str(lab.site), "-o", "json").stdout)

@@ -60,7 +60,7 @@ def test_policy_needs_no_rollout_permit_and_sees_new_machines_after_it_is_bound_
     gate.must("DELETE", path_of(binding))
     gate.create("Machine", "first", "watched")
     until(lambda: delete(gate), 200)
-    gate.must("DELETE", path_of(gate.permits[0]))
+    gate.delete_protected(gate.permits[0])
     gate.apply(binding)
     until(lambda: delete(gate), KEPT)
     remove_machine(gate, "first")

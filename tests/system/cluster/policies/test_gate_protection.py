@@ -365,7 +365,7 @@ def test_pool_protection_policy_denies_deleting_a_pool_if_the_rollout_permit_is_
         own.must("PATCH", path_of(own.permits[0]), {"metadata": {"labels": {protection.BUDGET_LABEL: None}}})
         assert (Case(WORKERS).play(own).code, Case(WORKERS, to(0)).play(own).code, probe(own).code) == (200, 200, 200)
 
-        own.must("DELETE", path_of(own.permits[0]))
+        own.delete_protected(own.permits[0])
         until(lambda: own.send("DELETE", path(own, WORKERS), dry_run="All"), "no params found")
         assert own.attempt("machinedeployments/watched/scale", to(0)).code == 200
 

@@ -19,6 +19,7 @@ from tests.system.cluster.support.api import Object
 from tests.system.cluster.support.management import SITE, Management, wait_for
 from workflows.manifests import rbac
 from workflows.manifests.admission import objects
+from workflows.manifests.admission.deletion import ALLOW_DELETION_ANNOTATION
 from workflows.site import Site, load
 
 GROUP, GATE_LABEL = "capi-rollout.github.io", "capi-rollout/gate"
@@ -105,6 +106,12 @@ class Gate:
         expected = f"capi-rollout gate is live at resourceVersion {version['resourceVersion']}."
         until(self.probe, expected)
 
+    def delete_protected(self, manifest: Object) -> None:
+        """Delete an object that `protect` may keep, if it exists."""
+        if uid := self.send("GET", path_of(manifest)).body.get("metadata", {}).get("uid"):
+            self.must("PATCH", path_of(manifest), {"metadata": {"annotations": {ALLOW_DELETION_ANNOTATION: uid}}})
+            self.must("DELETE", path_of(manifest))
+
     def label(self, value: str | None) -> None:
         self.must("PATCH", f"/api/v1/namespaces/{self.namespace}", {"metadata": {"labels": {GATE_LABEL: value}}})
 
@@ -141,8 +148,10 @@ class Gate:
     def remove(self) -> None:
         self.send("PATCH", f"/api/v1/namespaces/{self.namespace}", {"metadata": {"labels": {GATE_LABEL: "disabled"}}})
         until(lambda: self.send("DELETE", self.capi("machinesets"), {"dryRun": ["All"]}), 200)
-        for each in (*self.protection, *self.bindings, self.policy, *([self.crd] if self.group != GROUP else [])):
+        for each in (*self.protection, *self.bindings, self.policy):
             self.send("DELETE", path_of(each))
+        if self.group != GROUP:
+            self.delete_protected(self.crd)
         for plural in ("machines", "machinesets"):
             for each in self.must("DELETE", self.capi(plural))["items"]:
                 self._finalize(path_of(each))

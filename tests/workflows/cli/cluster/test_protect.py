@@ -47,9 +47,13 @@ def test_protect_setting_adds_admission_policies_only_for_the_clusters_that_have
         "capi-rollout-protect.default",
         "capi-rollout-protect-scale.default",
         "capi-rollout-protect-cluster.default",
+        "capi-rollout-protect-infrastructure.default",
+        "capi-rollout-protect-crds.default",
         "capi-rollout-protect.default.homelab",
         "capi-rollout-protect-scale.default",
         "capi-rollout-protect-cluster.default",
+        "capi-rollout-protect-infrastructure.default",
+        "capi-rollout-protect-crds.default",
     ]
     assert [each["metadata"]["labels"].get("capi-rollout/protect") for each in protected[PERMITS_FILE]] == ["2", None]
 
@@ -61,7 +65,8 @@ def test_export_prints_command_to_delete_leftover_policy_binding_after_protect_i
     site(folder, enforce=True, protect=True)
     assert run("export").exit_code == 0
     site(folder, protect=False)
-    assert "delete validatingadmissionpolicybinding capi-rollout-protect.default.homelab" in run("export").output
+    bindings = run("export").output.partition("delete validatingadmissionpolicybinding")[2].partition("&&")[0]
+    assert "capi-rollout-protect.default.homelab" in bindings.split()
 
 
 @pytest.fixture

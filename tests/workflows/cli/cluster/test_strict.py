@@ -102,10 +102,12 @@ def test_export_names_the_leftover_bindings_after_strict_is_turned_off(run: Run,
     site(folder, {"namespace": "lab"}, **STRICT)
     assert run("export").exit_code == 0
     site(folder, {"namespace": "lab"}, protect=False)
-    (names,) = re.findall(r"kubectl delete validatingadmissionpolicybinding (.*)", run("export").output)
+    (names,) = re.findall(r"kubectl delete validatingadmissionpolicybinding ([^&]*)", run("export").output)
     assert set(names.split()) == {
         "capi-rollout-protect.lab.homelab",
         "capi-rollout-protect-scale.lab",
+        "capi-rollout-protect-infrastructure.lab",
+        "capi-rollout-protect-crds.lab",
         deletion.policy_name("lab"),
         namespaces.policy_name("lab"),
     }

@@ -18,7 +18,7 @@ from tests.system.cluster.gate.support.verdict import condition, is_available
 from tests.system.cluster.support.labs import without_surplus
 from tests.system.cluster.support.management import SITE, Management, Object, wait_for, wait_for_lab
 from workflows import export
-from workflows.manifests.admission import deletion, namespaces
+from workflows.manifests.admission import definitions, deletion, infrastructure, namespaces
 from workflows.site import load
 
 RESTRICTED = {"pod-security.kubernetes.io/enforce": "restricted"}
@@ -188,7 +188,7 @@ def _remove(management: Management, namespace: str) -> None:
         raise AssertionError(f"{error}; {_describe_deletions(management, namespace)}") from None
     policy = f"capi-rollout-gate.{namespace}"
     gate = [f"validatingadmissionpolicybinding/{policy}.{CLUSTER}", f"validatingadmissionpolicy/{policy}"]
-    kept = deletion.policy_name(namespace), namespaces.policy_name(namespace)
+    kept = [module.policy_name(namespace) for module in (deletion, namespaces, infrastructure, definitions)]
     gate += [f"validatingadmissionpolicybinding/{name}" for name in (scale, *kept)]
     gate += [f"validatingadmissionpolicy/{name}" for name in (protect, scale, *kept)]
     management.kubectl("delete", *gate, f"namespace/{namespace}", "--ignore-not-found", "--wait=false")
