@@ -257,6 +257,7 @@ class Pool:
     api_version: str = ""  # at which a control plane was read
     backs_off: bool = True  # its controller waits longer and longer between retries while the gate rejects its writes
     withdraws_removals: bool = False  # its provider takes `etcd-leaving` away again if the member has not left
+    gates_remediation: bool = False  # a control plane whose provider needs a permit to serve a MachineHealthCheck
     removal_order: tuple[str, ...] = ()
     """For a control plane: its Machine names, in the order in which the provider removes them.
 
@@ -447,7 +448,7 @@ class Snapshot(Memoizing):
     probe_results: ProbeResults = field(default_factory=ProbeResults)
     heartbeats: Heartbeats | None = None  # the Node Leases; None unless the cluster is connected
     workload_readings: WorkloadReadings = field(default_factory=WorkloadReadings)
-    etcd_answers: TalosAnswers | None = None  # None unless the step replaces a named Talos control-plane machine
+    etcd_answers: TalosAnswers | None = None  # None unless the step asks them before a Talos member goes
     talos_access_problem: str = ""  # why such a step cannot ask the machines
 
     def pools_in_scope(self, scope: Scope) -> tuple[Pool, ...]:

@@ -26,7 +26,8 @@ def examine_dead_workers(context: ProbeContext) -> dict[str, tuple[UnprovenCopy,
     dead_nodes = {}
     for machine in context.snapshot.machines:
         is_dead = machine.node_name and machine.node_ready_status is not Ready.TRUE and not machine.deleting_since
-        if is_dead and machine.scope is Scope.WORKERS and machine.node_ready_since:
+        is_covered = machine.scope is Scope.WORKERS or machine.is_remediation_due
+        if is_dead and is_covered and machine.node_ready_since:
             down_for = context.snapshot.server_time - machine.node_ready_since
             dead_nodes[machine.uid] = DeadNode(machine.node_name, down_for)
 

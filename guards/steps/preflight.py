@@ -12,6 +12,7 @@ from datetime import timedelta
 from functools import partial
 
 from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
+from guards.core.gate.machines.etcd_evidence import may_remediate_a_member
 from guards.core.gate.machines.last_copies import last_copy_names
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
@@ -39,7 +40,7 @@ from guards.runner.gatekeeper import gate_inactive_reason
 from guards.runner.poller import Poller
 from guards.runner.requests import admit_run, with_start_advice
 from guards.shared.argo.hooks import CALL_PARAMETER
-from guards.shared.argo.step_names import ENFORCED_OUTPUT
+from guards.shared.argo.step_names import ASKS_ETCD_OUTPUT, ENFORCED_OUTPUT
 from guards.shared.naming import triggered_workflow_name
 from guards.steps.environment import Environment
 from guards.steps.startup import (
@@ -160,6 +161,9 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
         trial_call = build_trial_call(poll.snapshot, poll.parameters, drill=False)
     # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
     environment.journal.write_outputs({CALL_PARAMETER: trial_call})
+    may_serve_health_checks = poll.parameters.enforce and not poll.parameters.replace_machine
+    asks_etcd = may_serve_health_checks and may_remediate_a_member(poll.snapshot)
+    environment.journal.write_counters({ASKS_ETCD_OUTPUT: int(asks_etcd)})
     return _refuse_if_gate_is_inactive(environment, poll, result)
 
 

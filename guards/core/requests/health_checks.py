@@ -4,6 +4,7 @@ That run is a repair run which permits nothing else (`Parameters.serves_health_c
 ends no stop, acknowledges no failure, and leaves a rollout that the backstop may continue as it is.
 """
 
+from guards.core.gate.conditions.health_checks import health_check_removal
 from guards.core.gate.machines.health import due_machines
 from guards.core.gate.plan import plan
 from guards.core.lease_state import LeaseState
@@ -16,7 +17,11 @@ from guards.parameters import Scope
 from guards.shared.naming import health_check_run_name
 from guards.subcommand_parameters import BackstopStarts
 
-ARGUMENTS = {"scope": Scope.WORKERS.value, "repair": "true"}
+
+def scope_of_health_check_run(poll: Poll) -> Scope:
+    """Return the scope of the machine that goes first."""
+    is_member = any(health_check_removal(poll, pool) for pool in poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE))
+    return Scope.CONTROL_PLANE if is_member else Scope.WORKERS
 
 
 def name_of_health_check_run(poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts) -> str:
@@ -28,7 +33,7 @@ def name_of_health_check_run(poll: Poll, record: RequestRecord, lease_state: Lea
         return ""
     snapshot = poll.snapshot
     any_name = health_check_run_name(snapshot.cluster.name, fingerprint())
-    parameters = poll.parameters.with_scope(Scope.WORKERS).model_copy(
+    parameters = poll.parameters.with_scope(scope_of_health_check_run(poll)).model_copy(
         update={"repair": True, "workflow_name": any_name}
     )
     run_poll = build_first_poll(snapshot, lease_state, parameters)

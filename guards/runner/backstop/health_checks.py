@@ -8,7 +8,7 @@ from guards.core.gate.replacements.records import rebuilt_keys_without_a_run
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.requests.health_checks import ARGUMENTS, name_of_health_check_run
+from guards.core.requests.health_checks import name_of_health_check_run, scope_of_health_check_run
 from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.errors import Conflict
@@ -45,7 +45,8 @@ def start_health_check_run(
         return ""
 
     cluster = poll.snapshot.cluster
-    arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace, **ARGUMENTS}
+    arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace}
+    arguments |= {"scope": scope_of_health_check_run(poll).value, "repair": "true"}
     body = build_run_workflow({"name": name}, backstop.workflow_namespace, arguments, backstop.instance_id)
     body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
     try:

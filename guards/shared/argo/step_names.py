@@ -25,6 +25,9 @@ Its value is the ID of the Argo Suspend node that waits for the approval. Settin
 the rollout.
 """
 
+ASKS_ETCD_OUTPUT = "asksEtcd"
+"""Preflight's global output: 1 if the later steps need the Talos credential for a MachineHealthCheck."""
+
 # The semaphore that limits how many clusters roll out at once.
 QUEUE_TEMPLATE = "queue"  # the template that acquires it, and the step that calls that template
 QUEUE_TEMPLATES = (QUEUE_TEMPLATE, f"{QUEUE_TEMPLATE}-control-plane", f"{QUEUE_TEMPLATE}-workers")

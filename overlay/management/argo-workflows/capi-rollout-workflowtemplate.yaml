@@ -302,6 +302,7 @@ spec:
       parameters:
       - {name: decision, valueFrom: {default: unknown, path: /tmp/outputs/decision}}
       - {name: enforced, valueFrom: {default: "1", path: /tmp/outputs/enforced}}
+      - {name: asksEtcd, globalName: asksEtcd, valueFrom: {default: "0", path: /tmp/outputs/asksEtcd}}
       - name: summary
         valueFrom: {default: "no summary: the step ended before it could write one", path: /tmp/outputs/summary}
       - name: timeline
@@ -309,14 +310,14 @@ spec:
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
-    volumes: &preflight-volumes
+    volumes:
     - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
     - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
     - name: hosts
       secret:
         defaultMode: 288
         optional: true
-        secretName: "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'capi-rollout-talos'}}"
+        secretName: "{{=inputs.parameters.replaceMachine != '' ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}"
     - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
@@ -358,7 +359,15 @@ spec:
       - {name: events, valueFrom: {default: "[]", path: /tmp/outputs/events}}
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
-    volumes: *preflight-volumes
+    volumes:
+    - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
+    - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
+    - name: hosts
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: "{{=inputs.parameters.replaceMachine != '' || workflow.outputs?.parameters?.asksEtcd == '1' ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}"
+    - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
@@ -585,16 +594,18 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts:
-      - {name: tmp, mountPath: /tmp}
-      - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
-      - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
+      volumeMounts: *preflight-volumeMounts
     outputs: *control-plane-outputs
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
     volumes:
     - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
     - {name: checks-1, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-kubeconfigs}}
+    - name: hosts
+      secret:
+        defaultMode: 288
+        optional: true
+        secretName: "{{=workflow.outputs?.parameters?.asksEtcd == '1' ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}"
     - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner

@@ -187,3 +187,20 @@ def test_health_check_pages_with_a_command_that_works_if_nothing_is_proven(lab):
     held.refused("last-copy")
     assert (lab.removed, WORD in held.sentence) == ([], True)
     assert (replace(lab, repairMachines="w-2", repairAfter="1h").exit, lab.removed) == (0, ["w-2"])
+
+
+@pytest.mark.parametrize("has_noticed", [True, False])
+def test_member_that_a_health_check_wants_deleted_needs_the_same_proof(lab, has_noticed):
+    lab.upgrade_provider("talos", "0.6")
+    add_health_check(lab, "cp", {"cluster.x-k8s.io/control-plane": ""}, 120)
+    lab.advance(60)
+    del lab.linstor.nodes["cp-2"]
+    lab.linstor.join("cp-2", with_disks=True)
+    lab.linstor.volume("member", "cp-2", "w-1")
+    faults.cut_power(lab, "cp-2")
+    if has_noticed:
+        lab.linstor.fail("cp-2")
+    lab.advance(REPAIR + 60)
+    run = lab.roll(HOUR, repair="true")
+    assert lab.removed == (["cp-2"] if has_noticed else []), run.sentence
+    assert ("apps/member" in run.sentence) != has_noticed

@@ -199,7 +199,7 @@ class RequestJudge:
         elif self._waits_since is None:
             self._waits_since = site.seconds
         elif site.seconds - self._waits_since >= HOUR:
-            since = site.grants[-1].at if site.grants else 0
+            since = max((grant.at for grant in site.grants if not is_for_a_health_check(grant)), default=0)
             assert site.advised("", since), "the rollout has waited for an hour in silence"
 
     def _check_reminders(self) -> None:

@@ -3,7 +3,7 @@
 import math
 from dataclasses import replace
 from datetime import timedelta
-from functools import partial
+from functools import cached_property, partial
 from io import StringIO
 
 from guards.core.verdict import Result, Wait
@@ -12,9 +12,11 @@ from guards.kube.lease.annotations import REQUEST_KEY
 from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.probes.context import ProbeTools
+from guards.shared.argo.step_names import ASKS_ETCD_OUTPUT
 from guards.simulator import LAB, SimulatedTalos, Simulation, faults
 from guards.steps import Environment, run_step
 from guards.steps.environment import may_ask_etcd
+from guards.talos.ports import NoCredential
 from tests.support.driver import retried, run_in_order
 from tests.support.rollouts.judge import Judge
 from tests.support.simulator import permit_edits
@@ -23,6 +25,12 @@ LEASE = "capi-rollout-homelab"
 CP, W = ["cp-1", "cp-2", "cp-3"], ["w-1", "w-2", "w-3"]
 NEW = "v1.35.1"
 DEADLOCK = 12 * 3600
+
+
+class _RecordingJournal(Journal):
+    def __init__(self, log: StringIO, outputs: dict[str, str]) -> None:
+        super().__init__(log)
+        self.write_outputs = outputs.update
 
 
 class Abandoned(BaseException):
@@ -224,20 +232,34 @@ class Run:
     def node_name(self, verb: str) -> str:
         return f"{self.name}{'[2].continue' * len(self.suspensions)}[0].roll[0].{verb}"
 
+    def _mounted_talos(self) -> SimulatedTalos:
+        """Return the Talos API, without its credential unless the WorkflowTemplate would mount that."""
+        if self.parameters.replace_machine or self.step_outputs.get(ASKS_ETCD_OUTPUT) == "1":
+            return self.cluster.talos
+        talos = SimulatedTalos(self.cluster)
+        talos.credential_error = NoCredential("the Secret is not mounted")
+        return talos
+
+    @cached_property
+    def step_outputs(self) -> dict[str, str]:
+        """The latest value of each output that a step has written."""
+        return {}
+
     def step(self, verb: str) -> Result:
         cluster, output = self.cluster, StringIO()
         node = {"type": "Pod", "templateName": verb, "phase": "Running", "startedAt": f"{cluster.now():%FT%TZ}"}
         node["name"] = self.node_name(verb)
         self.nodes[str(len(self.nodes))] = node
         self.publish()
+        journal = _RecordingJournal(output, self.step_outputs)
         talos = SimulatedTalos(cluster) if cluster.has_remediator_role else None
         outer, cluster.caller = cluster.caller, self.parameters
         try:
             readings, beats = cluster.readings_of_a_new_pod(), cluster.heartbeats_of_a_new_pod()
             tools = cluster.tools_of_a_new_pod()
-            world = Environment(cluster, cluster, Journal(output), talos, cluster.receiver, readings, tools, beats)
+            world = Environment(cluster, cluster, journal, talos, cluster.receiver, readings, tools, beats)
             if may_ask_etcd(verb, self.parameters):
-                world = replace(world, etcd=cluster.talos)
+                world = replace(world, etcd=self._mounted_talos())
             result = self.run_pod(verb, replace(world, workloads=cluster.workloads_of_a_new_pod(self.parameters)))
         finally:
             cluster.caller = outer

@@ -51,10 +51,15 @@ def test_no_host_is_rebooted_and_no_credential_mounted_by_default(tmp_path):
 
 
 @pytest.mark.thorough
-def test_run_that_replaces_a_named_machine_mounts_the_credential_to_ask_etcd(tmp_path):
-    template = build(site(tmp_path, "remediation: {talosSecret: own}"))
-    secret = "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'own'}}"
-    assert with_credential(template, secret) == {"preflight", "control-plane"}
+def test_only_the_steps_that_ask_etcd_can_mount_the_credential(tmp_path):
+    template = build(site(tmp_path, "remediation: {talosSecret: own}\nwindows: [sat 22:00 6h]"))
+    replaces, remediates = "inputs.parameters.replaceMachine != ''", "workflow.outputs?.parameters?.asksEtcd == '1'"
+    for condition, steps in (
+        (replaces, {"preflight"}),
+        (f"{replaces} || {remediates}", {"control-plane"}),
+        (remediates, {"workers", "wait"}),
+    ):
+        assert with_credential(template, f"{{{{={condition} ? 'own' : 'capi-rollout-no-secret'}}}}") == steps
     for step in template["spec"]["templates"]:
         assert TALOS_FOLDER not in mounts_of(step)
         if HOSTS_FOLDER in mounts_of(step):

@@ -96,6 +96,7 @@ def build_preflight(site: Site, *, tries_hooks: bool) -> Script:
     outputs = [file_output(DECISION_OUTPUT, default="unknown")]
     if site.enforced:
         outputs.append(file_output(ENFORCED_OUTPUT, default="1"))
+        outputs.append(as_global_output(file_output(step_names.ASKS_ETCD_OUTPUT, default="0")))
     if tries_hooks:
         # If the step image does not write this output, the non-empty default fails the trials instead of skipping them.
         outputs.append(file_output(CALL_PARAMETER, default="e30="))  # base64 of {}

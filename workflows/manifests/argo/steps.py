@@ -22,8 +22,10 @@ from hera.workflows.script import Script as HeraScript
 from hera.workflows.script import ScriptConstructor
 
 from guards.exits import RETRIED_IN_A_FAILED_POD
-from guards.parameters import CONTRACT, KNOBS, USER_PARAMETER_SPECS
+from guards.kube.capi.control_planes.registry import ADAPTERS
+from guards.parameters import CONTRACT, KNOBS, SCOPES, USER_PARAMETER_SPECS
 from guards.shared.argo.stages import MACHINE_WEIGHT
+from guards.shared.argo.step_names import ASKS_ETCD_OUTPUT, WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_configmap_name
 from guards.shared.parameter_specs import ENV_PREFIX
@@ -249,15 +251,26 @@ def _build_check_volumes(site: Site, verb: str) -> list[SecretVolume]:
         # Mounted even if no check uses it, so that runs can read Node heartbeats after `connect` without a new export.
         names = sorted({*names, KUBECONFIGS_SECRET})
     volumes = _secret_volumes("checks", SECRETS_FOLDER, names)
-    may_use_talos = any(adapter.uses_talos for cluster in site.enforced for adapter in site.adapters_of(cluster))
     talos_secret = site.remediation.talos_secret
     if site.hosts.reboot_freed:  # the `hosts` precondition asks the hosts who they are
         volumes.append(_secret_volume("hosts", HOSTS_FOLDER, talos_secret))
-    elif may_use_talos and verb in ("preflight", "control-plane"):
-        # Only `submit --replace` asks etcd's members. Other runs name a Secret that does not exist.
-        choice = f"inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : '{talos_secret}'"
+    elif conditions := _conditions_for_asking_etcd(site, verb):
+        # Any other run names a Secret that does not exist.
+        choice = f"{' || '.join(conditions)} ? '{talos_secret}' : 'capi-rollout-no-secret'"
         volumes.append(_secret_volume("hosts", HOSTS_FOLDER, f"{{{{={choice}}}}}"))
     return volumes
+
+
+def _conditions_for_asking_etcd(site: Site, verb: str) -> list[str]:
+    """Return Argo expressions, each of which is true in a run in which this step needs the Talos credential."""
+    providers = {adapter.provider for cluster in site.enforced for adapter in site.adapters_of(cluster)}
+    adapters = [adapter for adapter in ADAPTERS if adapter.provider in providers]  # at all API versions
+    conditions = []
+    if verb in ("preflight", "control-plane") and any(adapter.uses_talos for adapter in adapters):
+        conditions.append("inputs.parameters.replaceMachine != ''")
+    if verb in (*SCOPES, WAIT_STEP) and any(adapter.gates_remediation for adapter in adapters):
+        conditions.append(f"workflow.outputs?.parameters?.{ASKS_ETCD_OUTPUT} == '1'")
+    return conditions
 
 
 def guard_volumes(site: Site) -> list[EmptyDirVolume | SecretVolume]:

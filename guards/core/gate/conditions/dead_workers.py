@@ -3,6 +3,8 @@
 A dead worker makes its storage unhealthy until it is replaced, so the checks of those entries cannot decide whether it
 may go. The proof decides instead, and `removal_checks` leaves the checks to the successor. The evidence comes from
 `guards.probes.dead_workers`, and is newer than the failure. Only the user's `--machine` stands in for it.
+
+The same holds for a control-plane machine that its provider tries to remediate, because no person decides on it.
 """
 
 from collections.abc import Iterator
@@ -26,8 +28,8 @@ _NOT_EXAMINED = (UnprovenCopy("its volumes have not been examined"),)
 
 
 def needs_proof(poll: Poll, machine: Machine) -> bool:
-    """Return whether the machine is a broken worker of a cluster with a `storage` entry."""
-    is_covered = bool(poll.parameters.storage) and machine.scope is Scope.WORKERS
+    """Return whether the machine is broken, and a worker or due for a health check, beside a `storage` entry."""
+    is_covered = bool(poll.parameters.storage) and (machine.scope is Scope.WORKERS or machine.is_remediation_due)
     return is_covered and classify_loss(poll, machine) is Loss.BROKEN
 
 

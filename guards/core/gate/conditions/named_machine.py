@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.accounting import is_gate_open, living_machines_in_set, usable_permits
+from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.named import (
@@ -37,7 +38,7 @@ from guards.shared.runs import RunKind
 
 LAST_COPY_KEY = "last-copy"
 """The key of the refusal that `--machine` lifts."""
-_MIN_CONTROL_PLANE_REPLICAS = 3
+STORE_CREDENTIAL = "store an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)"
 
 
 def replace_refusals(poll: Poll) -> list[Finding]:
@@ -153,11 +154,11 @@ def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 def _control_plane_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
     """Refuse if etcd needs the machine's vote, which it keeps while it is wiped, or if etcd cannot be asked."""
-    if pool.replicas < _MIN_CONTROL_PLANE_REPLICAS:
-        scale_up = safe_remedy(f"add hosts, and scale {pool} to {_MIN_CONTROL_PLANE_REPLICAS} first")
+    if pool.replicas < MIN_CONTROL_PLANE_REPLICAS:
+        scale_up = safe_remedy(f"add hosts, and scale {pool} to {MIN_CONTROL_PLANE_REPLICAS} first")
         yield _refusal(f"replicas is {pool.replicas}, so etcd has no quorum without {machine.name}", scale_up)
     elif problem := poll.snapshot.talos_access_problem:
-        store = safe_remedy("store an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)")
+        store = safe_remedy(STORE_CREDENTIAL)
         yield _refusal(f"etcd cannot be asked whether it can lose {machine.name}: {problem}", store)
 
 

@@ -57,12 +57,14 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
 def _needs_answers(request: PermitRequest) -> bool:
     """Return whether the permit depends on what the other members say.
 
-    A rollout asks them about an outdated machine that the provider tries to remediate. If it cannot, that machine goes
-    like any other: only while the provider reports etcd as healthy.
+    A health check's permit always does. A rollout asks them about an outdated machine that the provider tries to
+    remediate. If it cannot, that machine goes like any other: only while the provider reports etcd as healthy.
     """
     poll = request.poll
     (target,) = request.removal.machines
     if target.name == poll.parameters.replace_machine:
         return runs_talos(request.pool)
+    if request.removal.is_for_health_check:
+        return True
     can_ask = poll.snapshot.etcd_answers is not None and not poll.snapshot.talos_access_problem
     return can_ask and target.is_remediation_due and bool(target.outdated_reasons)

@@ -20,6 +20,8 @@ from guards.parameters import Scope
 
 MAX_ANSWER_AGE = timedelta(seconds=90)
 """The members are asked before each poll, whose preconditions may take a minute."""
+MIN_CONTROL_PLANE_REPLICAS = 3
+"""With fewer, etcd needs the vote of each member."""
 
 
 def runs_talos(pool: Pool) -> bool:
@@ -28,6 +30,15 @@ def runs_talos(pool: Pool) -> bool:
 
 def has_talos_control_plane(snapshot: Snapshot) -> bool:
     return any(map(runs_talos, snapshot.pools_in_scope(Scope.CONTROL_PLANE)))
+
+
+def may_remediate_a_member(snapshot: Snapshot) -> bool:
+    """Return whether a MachineHealthCheck may come to need the members' answers."""
+    if not any(pool.gates_remediation for pool in snapshot.pools):
+        return False
+    selected_names = {name for check in snapshot.machine_health_checks for name in check.machine_names}
+    members = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
+    return any(member.name in selected_names or member.is_remediation_due for member in members)
 
 
 def current_answers(poll: Poll) -> TalosAnswers | None:

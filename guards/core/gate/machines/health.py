@@ -75,7 +75,7 @@ def is_broken(machine: Machine, poll: Poll) -> bool:
 def is_due(machine: Machine) -> bool:
     """Return whether Cluster API tries to delete the machine for a MachineHealthCheck, and would keep its spec."""
     is_marked = machine.is_remediation_due and machine.remediation_requested_at is not None
-    return is_marked and machine.scope is Scope.WORKERS and not (machine.outdated_reasons or machine.deleting_since)
+    return is_marked and not (machine.outdated_reasons or machine.deleting_since)
 
 
 def due_machines(snapshot: Snapshot) -> tuple[tuple[Pool, Machine], ...]:

@@ -5,12 +5,21 @@ that until a permit names it. `conditions.health_checks` chooses the one that ma
 
 The policy cannot see that a pool or the Cluster is being deleted, and those DELETEs look the same. So the RolloutPermit
 lists the due workers of such pools as *released*.
+
+Of the control planes, only that of Sidero Labs' 0.6 needs such permits. The quorum hold then asks its other members.
 """
 
 from collections.abc import Mapping
 from datetime import timedelta
 
-from guards.core.gate.machines.accounting import active_overrides, gate_of, is_permit_for, outstanding_permits
+from guards.core.gate.machines.accounting import (
+    active_overrides,
+    gate_of,
+    is_gate_open,
+    is_permit_for,
+    outstanding_permits,
+)
+from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import is_down, is_due
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.order import exclude_deleting
@@ -42,9 +51,13 @@ def released_worker_uids(poll: Poll) -> frozenset[str]:
 def needs_permit(poll: Poll, pool: Pool | None, machine: Machine) -> bool:
     """Return whether the gate would reject a health check's deletion of the machine, unless a run permits it."""
     cluster = poll.snapshot.cluster
-    if not poll.parameters.enforce or machine.scope is not Scope.WORKERS or not machine.node_name:
+    if not poll.parameters.enforce or cluster.deleting or machine.deleting_since:
         return False
-    if cluster.deleting or machine.deleting_since or (pool and (pool.is_exempt or pool.deleting)):
+    if pool and (pool.is_exempt or pool.deleting):
+        return False
+    if machine.scope is Scope.CONTROL_PLANE:
+        return pool is not None and pool.gates_remediation and not _is_member_overridden(poll, pool, machine)
+    if not machine.node_name:
         return False
 
     owners = [("Cluster", cluster.name), *([(pool.kind, pool.name)] if pool else [])]
@@ -55,12 +68,30 @@ def needs_permit(poll: Poll, pool: Pool | None, machine: Machine) -> bool:
     return True
 
 
+def _is_member_overridden(poll: Poll, pool: Pool, machine: Machine) -> bool:
+    """Return whether an override admits `etcd-leaving`. Unlike at a DELETE, one with an expiry counts until then."""
+    overrides = gate_of(poll.snapshot).overrides
+    return is_gate_open(poll.snapshot, pool) or any(is_permit_for(each.as_permit, machine) for each in overrides)
+
+
 def reason_to_keep(poll: Poll, pool: Pool, machine: Machine) -> str:
     """Return why only a person may give up this machine, or "" if a run may permit its deletion."""
     if not is_available(machine) and (reason := name_required_reason(poll, machine) or _shared_outage(poll, machine)):
         return reason
     if (count := _streak_with(poll, pool, machine).successor_count) >= MAX_FAILED_SUCCESSORS:
         return f"{count} successors in a row have failed in {pool}"
+    return _reason_to_keep_member(poll, pool) if pool.scope is Scope.CONTROL_PLANE else ""
+
+
+def _reason_to_keep_member(poll: Poll, pool: Pool) -> str:
+    """Return why a control plane loses no machine to its health check, whatever its members would answer."""
+    members = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    if len(members) > pool.replicas or any(member.outdated_reasons for member in members):
+        return f"a change of {pool} has not been rolled out, and no health check may ship a part of it"
+    if pool.replicas < MIN_CONTROL_PLANE_REPLICAS:
+        return f"replicas is {pool.replicas}, so etcd has no quorum without it"
+    if problem := poll.snapshot.talos_access_problem:
+        return f"etcd cannot be asked whether it can lose it: {problem}"
     return ""
 
 

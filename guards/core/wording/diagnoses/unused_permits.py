@@ -150,6 +150,9 @@ def _diagnose(poll: Poll, unused: _UnusedPermit) -> Finding | None:
     if permit.kind == MACHINE:  # a MachineSet's permit names no machine
         machine = next((queued for queued in queue if queued.name == permit.name), None)
 
+    if machine and machine.is_remediation_due and pool.gates_remediation and unused.allowed_for < _UNKNOWN_CAUSE_AFTER:
+        return None  # that provider waits a minute between two attempts, whatever triggers it
+
     symptom = f"{permit} has an unused permit"
     retry = safe_remedy("make the controller retry now", commands.trigger_reconcile(poll, pool))
 

@@ -9,6 +9,7 @@ from datetime import timedelta
 from itertools import islice
 
 from guards.core.gate.conditions.health_checks import build_health_check_removal
+from guards.core.gate.conditions.named_machine import STORE_CREDENTIAL
 from guards.core.gate.conditions.windows import is_outside_windows
 from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep
@@ -17,8 +18,11 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
+from guards.core.wording.remedies.manual_repairs import manual_delete_remedy
+from guards.core.wording.remedies.other_runs import stop_run_step
 from guards.core.wording.remedies.replace_runs import removal_remedies
-from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy
+from guards.parameters import Scope
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy
 
 _MAX_NAMED_MACHINES = 2  # which keeps a message within Argo's limit
 _OWNER_DELAY = timedelta(minutes=2)  # a MachineSet that is going to delete a marked Machine has tried that by then
@@ -68,6 +72,11 @@ def _describe_marked(poll: Poll, pool: Pool | None, machine: Machine, *, active:
     failed = "has failed its MachineHealthCheck"
     if pool is None:
         return _finding(poll, machine, f"{failed}, but {machine.orphan_reason}, so no run permits that", active=active)
+    is_member = machine.scope is Scope.CONTROL_PLANE
+    if is_member and machine.outdated_reasons and active and poll.parameters.kind.rolls_out and poll.covers(pool):
+        return None  # the rollout takes it next, or says why not
+    if is_member and (kept := _describe_kept(poll, pool, machine, active=active)):
+        return kept  # even while the provider defers it, which it does for half an hour after a failed successor
     if not is_due(machine):
         is_recent = timestamp_age(machine.remediation_requested_at or poll.now, poll) < _OWNER_DELAY
         if is_recent or (active and machine.outdated_reasons):
@@ -92,14 +101,22 @@ def _describe_kept(poll: Poll, pool: Pool, machine: Machine, *, active: bool) ->
 
 def _finding(poll: Poll, machine: Machine, text: str, *last_resorts: Remedy, active: bool) -> Finding:
     first_step = f"see why {machine.name} has failed" if is_available(machine) else f"bring {machine.name} back"
-    delete = Remedy(
-        f"once the data of {machine.name} exists elsewhere, delete it",
-        commands.delete_machine(poll, machine.name),
-        Risk.DATA,
-    )
     remedies = (
         inspection_remedy(first_step, commands.describe_machines(poll, machine)),
-        *removal_remedies(poll, machine, delete, active=active),
+        *_ways_to_give_up(poll, machine, active=active),
         *last_resorts,
     )
     return Finding("held-worker", text, subject=f"Machine {machine.name}", remedies=remedies, key=machine.uid)
+
+
+def _ways_to_give_up(poll: Poll, machine: Machine, *, active: bool) -> Iterator[Remedy]:
+    condition = f"once the data of {machine.name} exists elsewhere"
+    if machine.scope is Scope.WORKERS:
+        delete = Remedy(f"{condition}, delete it", commands.delete_machine(poll, machine.name), Risk.DATA)
+        yield from removal_remedies(poll, machine, delete, active=active)
+    elif poll.snapshot.talos_access_problem:
+        first = (Step(STORE_CREDENTIAL), *([stop_run_step(poll)] if active else []))
+        command = commands.submit_replacement(poll, machine.name)
+        yield new_run_remedy(command, *first, text=f"{condition}, replace it", loss=Risk.DATA)
+    else:
+        yield from removal_remedies(poll, machine, manual_delete_remedy(poll, machine, condition), active=active)

@@ -160,6 +160,7 @@ class Adapter(ABC):
     gate: AnnotationGate | DeleteGate | None  # how the admission policy stops a removal; None if it cannot
     remediable: bool  # whether a run may reboot or delete stuck machines, which needs the Talos API
     remediates_itself: bool = False  # it deletes Machines that fail a MachineHealthCheck, which the gate admits
+    gates_remediation: bool = False  # it removes such Machines by the gated write, and reports `remediation_due`
     backs_off: bool = True  # it waits longer and longer between retries while the gate rejects its write
     withdraws_removals: bool = False  # it takes `etcd-leaving` away again if the member has not left
     event: str  # the prefix of the names under which the EventSource publishes changes to this kind

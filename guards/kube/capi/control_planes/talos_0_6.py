@@ -81,6 +81,7 @@ TALOS_0_6 = Talos06Adapter(
     image=TALOS.image,
     gate=TALOS.gate,
     remediable=True,
+    gates_remediation=True,
     withdraws_removals=True,
     event=TALOS.event,
 )

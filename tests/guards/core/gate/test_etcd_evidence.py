@@ -1,4 +1,4 @@
-"""What the members' answers prove before and after a person deletes a control-plane machine."""
+"""What the members' answers prove before a control-plane machine goes, and after a person has deleted it."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -9,11 +9,15 @@ from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason
 from guards.core.gate.machines.etcd_evidence import is_listed, member_id_of, objections_of_members
 from guards.core.gate.replacements.etcd_members import awaits_member_removal, with_etcd_member
 from guards.core.invariants.check import find_permit_violations
-from guards.core.model import Machine
+from guards.core.model import Machine, Snapshot
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement
+from guards.core.request_record import fingerprint
 from guards.core.run_state import RunState
+from guards.shared.naming import health_check_run_name
+from guards.simulator import faults
+from guards.simulator.controllers.health_checks import add_health_check
 from guards.steps import Environment
 from guards.steps.startup import new_poller
 from tests.support.rollouts.harness import Cluster, Run
@@ -110,3 +114,35 @@ def test_second_check_rejects_a_go_ahead_without_an_answering_majority(poll):
     for change in ({"leader_id": 0}, {"is_learner": True}, {"members": four_members}):
         assert "quorum" in violations(answering(poll, {"cp-3": replace(third, **change)}))
     assert "quorum" in violations(answering(poll, {"cp-3": SILENCE}))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("outdated", "fault", "needs_answers"),
+    [
+        pytest.param((), faults.cut_power, True, id="a health check takes a dead member"),
+        pytest.param((), faults.not_ready, True, id="a health check takes a member whose etcd runs"),
+        pytest.param(("cp",), faults.cut_power, True, id="a rollout takes a dead member"),
+        pytest.param(("cp",), faults.not_ready, False, id="a rollout has the provider's word"),
+    ],
+)
+def test_second_check_rejects_a_permit_for_a_marked_member_without_the_answers(outdated, fault, needs_answers):
+    cluster = Cluster(*outdated, provider_line="0.6")
+    add_health_check(cluster, "cp", {"cluster.x-k8s.io/control-plane": ""}, 120)
+    fault(cluster, "cp-2")
+    cluster.advance(600)
+    parameters = Run(cluster).parameters
+    snapshot = new_poller(Environment(cluster, cluster, etcd=cluster.talos), parameters).poll(full_read=True)
+    answered = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
+
+    def violations(checked: Snapshot) -> list[str]:
+        permit = Permit(MACHINE, "cp-2", cluster.machine("cp-2").uid)
+        gate = replace(checked.gate, permits=(permit,))
+        return [each.invariant for each in find_permit_violations(checked, parameters, gate, permit)]
+
+    assert violations(snapshot) == []
+    for unproven in (replace(snapshot, etcd_answers=None), answering(answered, {"cp-3": SILENCE}).snapshot):
+        assert violations(unproven) == (["quorum"] if needs_answers else [])
+
+    parameters = Run(cluster, repair="true", workflowName=health_check_run_name("homelab", fingerprint())).parameters
+    assert violations(snapshot) == (["target"] if outdated else [])

@@ -1,4 +1,4 @@
-"""Argo evaluates the expressions that chain the rounds, and those that pass on a decision. No pod runs."""
+"""Argo evaluates the expressions that chain the rounds, pass on a decision and choose a Secret. No pod runs."""
 
 import json
 from collections.abc import Iterator
@@ -148,3 +148,33 @@ def test_decision_of_a_scope_is_that_of_its_last_step_that_succeeded(argo: Manag
     for number, case in enumerate(cases):
         decided = [name for name, outcome in zip(names, case, strict=True) if outcome == "decides"]
         assert output_of(nodes, f"case-{number}") == (decided or ["roll"])[-1], case
+
+
+@pytest.mark.parametrize(
+    ("asks_etcd", "machine", "is_mounted"),
+    [("1", "", True), ("0", "", False), (None, "", False), ("0", "cp-2", True)],
+    ids=["health-check", "rollout", "no-preflight", "replace"],
+)
+def test_a_step_mounts_the_talos_credential_only_to_ask_etcd(argo: Management, asks_etcd, machine, is_mounted) -> None:
+    template, name = build(EXAMPLE), f"credential-{asks_etcd}-{machine or 'none'}".lower()
+    (volume,) = (each for each in part(template, "control-plane")["volumes"] if each["name"] == "hosts")
+    (output,) = (each for each in part(template, "preflight")["outputs"]["parameters"] if "globalName" in each)
+    preflight = stub("preflight", [], output["name"], f"'{asks_etcd}'")
+    preflight["outputs"]["parameters"][0]["globalName"] = output["globalName"]
+    pod = {
+        "name": "pod",
+        "inputs": {"parameters": [{"name": "replaceMachine", "value": machine}]},
+        "nodeSelector": {"no": "node"},
+        "volumes": [volume],
+        "container": {"image": "none", "command": ["true"], "volumeMounts": [{"name": "hosts", "mountPath": "/hosts"}]},
+    }
+    steps = [[call(each, each)] for each in (("preflight", "pod") if asks_etcd else ("pod",))]
+    error = {"name": "error", "suspend": {"duration": "no duration"}}
+    spec = {"entrypoint": "run", "templates": [{"name": "run", "steps": steps}, preflight, pod, error]}
+    head = {"apiVersion": "argoproj.io/v1alpha1", "metadata": {"name": name, "namespace": NAMESPACE}}
+    argo.apply(json.dumps(head | {"kind": "Workflow", "spec": spec}))
+
+    query = "jsonpath={.items[*].spec.volumes[*].secret.secretName}"
+    find = ("get", "pods", "-n", NAMESPACE, "-l", f"workflows.argoproj.io/workflow={name}", "-o", query)
+    secret = wait_for(f"the pod of {name}", lambda: argo.kubectl(*find), 60, 1)
+    assert secret == ("capi-rollout-talos" if is_mounted else "capi-rollout-no-secret")

@@ -56,7 +56,7 @@ def test_steps_are_retried_after_pod_error_or_retryable_exit_code(template: Temp
 
 def test_every_step_output_parameter_has_a_default(template: Template) -> None:
     wanted = {
-        "preflight": ["decision", "enforced", "summary", "timeline", "events"],
+        "preflight": ["decision", "enforced", "asksEtcd", "summary", "timeline", "events"],
         "control-plane": ["summary", "timeline", "events"],
         "workers": ["summary", "timeline", "events"],
         "report": ["summary", "timeline", "replaced", "down", "acts", "events"],

@@ -61,8 +61,12 @@ def test_message_of_a_failed_run_comes_from_the_report_pod(built: Template) -> N
 
 
 def test_only_the_approval_needs_an_expression_whose_value_changes(configured: Site, built: Template) -> None:
-    """Argo does not document that it evaluates an expression again. docs/design/architecture.md names this case."""
-    changing = [each["name"] for each in built["spec"]["templates"] if "workflow.outputs" in json.dumps(each)]
+    """Argo does not document that it evaluates an expression again. docs/design/architecture.md names this case.
+
+    A pod's volumes need no second evaluation: Argo reads them once, when it creates the pod.
+    """
+    templates = [each | {"volumes": []} for each in built["spec"]["templates"]]
+    changing = [each["name"] for each in templates if "workflow.outputs" in json.dumps(each)]
     assert changing == (["wait-for-approval"] if configured.suspends else [])
 
 

@@ -102,12 +102,15 @@ def test_only_control_plane_and_workers_steps_get_remediator_account_and_talos_c
         "report": "capi-rollout-runner",
     }
     both = [secret, secret | {"secretName": "capi-rollout-kubeconfigs"}]
-    choice = "{{=inputs.parameters.replaceMachine == '' ? 'capi-rollout-no-secret' : 'capi-rollout-talos'}}"
-    to_ask_etcd = secret | {"secretName": choice}
+    replaces, remediates = "inputs.parameters.replaceMachine != ''", "workflow.outputs?.parameters?.asksEtcd == '1'"
+
+    def only_if(condition: str) -> dict[str, object]:
+        return secret | {"secretName": f"{{{{={condition} ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}}}"}
+
     assert secrets == {
-        "preflight": [both[1], to_ask_etcd],
-        "control-plane": [*both, to_ask_etcd],
-        "workers": both,
+        "preflight": [both[1], only_if(replaces)],
+        "control-plane": [*both, only_if(f"{replaces} || {remediates}")],
+        "workers": [*both, only_if(remediates)],
         "report": [],
     }
 
