@@ -122,6 +122,15 @@ def test_permit_is_revoked_if_the_worker_returns_before_it_is_used(install):
     assert settle(site).exit == 0
 
 
+def test_unused_permit_is_explained_by_the_back_off(install):
+    site = checked(install)
+    back_off(site)
+    faults.cut_power(site, "w-2")
+    site.live(PASS + 120)
+    explained = cli(site, "explain")
+    assert ("[back-off]" in explained, "delete-machine" in explained) == (True, False)
+
+
 def test_failing_check_holds_a_dead_worker_and_pages(install):
     site = checked(install)
     add_check(site, lambda: site.machine("w-1").is_reported_ready())

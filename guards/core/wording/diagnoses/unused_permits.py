@@ -27,7 +27,7 @@ from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_o
 from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool
-from guards.core.permits import MACHINE, Permit
+from guards.core.permits import Permit
 from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
@@ -147,7 +147,7 @@ def _diagnose(poll: Poll, unused: _UnusedPermit) -> Finding | None:
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     queue = sort_by_deletion_order(poll.snapshot, pool, machines)
     machine = None
-    if permit.kind == MACHINE:  # a MachineSet's permit names no machine
+    if pool.scope is Scope.CONTROL_PLANE:  # a worker is named only for a health check, which follows no order
         machine = next((queued for queued in queue if queued.name == permit.name), None)
 
     if machine and machine.is_remediation_due and pool.gates_remediation and unused.allowed_for < _UNKNOWN_CAUSE_AFTER:

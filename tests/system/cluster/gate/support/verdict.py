@@ -180,10 +180,8 @@ class Verdict:
         in_place = is_updating(event.body) and not is_updating(old)
         if is_leaving(old) or not (event.deleted or is_leaving(event.body) or in_place):
             return
-        if owner(old).get("kind") == "MachineSet":
-            authority = (self._admitted.get(owner(old)["uid"]) or [None]).pop(0)
-        else:
-            authority = self._authority(old)
+        scale_downs = self._admitted.get(owner(old).get("uid", ""))
+        authority = scale_downs.pop(0) if scale_downs else self._authority(old)
         name = old["metadata"]["name"]
         self.departures.append(
             Departure(name, pool_of(old), event.at, is_available(old), authority, self.down, in_place)
