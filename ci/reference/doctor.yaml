@@ -99,7 +99,7 @@ pod-security:
   do: Give the executor a security context, or set `restricted` on the EventBus.
 protect:
   means: The policies of [`protect`](gitops.md#protect-pools) are in effect, and still let Cluster API remove the pools of a
-    deleted Cluster. The Cluster is not marked as deletable, and no autoscaler or MachineHealthCheck acts on a pool whose
+    deleted Cluster. The Cluster is not marked as deletable, and no autoscaler acts on a pool whose
     scale-downs need a permit.
   do: Follow the message. **While the policies are not in effect, deleting a pool deletes all its machines.**
 pull-secrets:

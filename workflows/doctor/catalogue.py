@@ -240,7 +240,7 @@ CHECKS = (
         name="protect",
         requirement=(
             "`protect`: its policies are applied as exported and in effect, and admit Cluster API's core controller; "
-            "no autoscaler or MachineHealthCheck acts on a held pool"
+            "no autoscaler acts on a held pool"
         ),
         inspect_command="kubectl get validatingadmissionpolicies,validatingadmissionpolicybindings",
         evaluate=protection.check_protection,

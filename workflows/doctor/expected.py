@@ -14,7 +14,6 @@ from guards.kube.access import (
     LEASE,
     MACHINE,
     MACHINE_DEPLOYMENT,
-    MACHINE_HEALTH_CHECK,
     MACHINE_SET,
     ROLLOUT_PERMIT,
     WORKFLOW,
@@ -51,7 +50,7 @@ from workflows.manifests import backstop, rbac, settings
 from workflows.manifests.admission import crd, objects, protection
 from workflows.manifests.hooks.pods import PodDependency, find_pod_dependencies
 from workflows.sensor import TRIGGER_NAME, trigger_object_names
-from workflows.site import Cluster, Site, strict
+from workflows.site import Cluster, Site
 from workflows.site.storage_levels import StorageHook
 
 
@@ -277,11 +276,6 @@ def _cluster_api_requests(site: Site) -> Iterator[ListRequest]:
     with_exempt_pools = [cluster for cluster in site.clusters if cluster.exempt.machine_deployments]
     for namespace in _namespaces_of(with_exempt_pools):
         yield ListRequest(MACHINE_DEPLOYMENT, namespace)
-
-    # No autoscaler or MachineHealthCheck should act on a pool that `protect: strict` holds.
-    with_held_pools = [cluster for cluster in site.enforced if strict.held_pools(site, cluster)]
-    for namespace in _namespaces_of(with_held_pools):
-        yield ListRequest(MACHINE_HEALTH_CHECK, namespace)
 
 
 def _namespaces_of(clusters: Iterable[Cluster]) -> set[str]:

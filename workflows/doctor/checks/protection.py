@@ -6,11 +6,11 @@ conflict with them, and it must still be possible to delete a whole Cluster.
 
 from collections.abc import Iterator
 
-from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, MACHINE_HEALTH_CHECK, ROLLOUT_PERMIT, Kind
-from guards.kube.fields import describe_object, get_annotation, get_dict, get_label, get_selector, get_str
+from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
+from guards.kube.fields import describe_object, get_annotation, get_label, get_str
 from guards.kube.ports import Object
 from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
-from guards.shared.messages.cli_hints import INSTALL_COMMAND, MACHINE_HEALTH_CHECKS
+from guards.shared.messages.cli_hints import INSTALL_COMMAND
 from guards.shared.naming import AUTOSCALER_PREFIX, permit_name
 from workflows.doctor.checks.programs import CAPI_IMAGE, find_deployments
 from workflows.doctor.facts import DoctorFacts
@@ -23,8 +23,6 @@ from workflows.manifests.admission import deletion, objects
 from workflows.manifests.admission.policy import CORE_ACCOUNT
 from workflows.manifests.admission.protection import BUDGET_LABEL, EXEMPT_ANNOTATION
 from workflows.site import Cluster, strict
-
-_POOL_LABEL = "cluster.x-k8s.io/deployment-name"
 
 
 def check_protection(facts: DoctorFacts) -> Iterator[ResultRow]:
@@ -117,48 +115,18 @@ def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator
 
 
 def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Warn if an autoscaler or a MachineHealthCheck acts on a pool whose scale-downs `protect: strict` holds."""
+    """Warn if an autoscaler acts on a pool whose scale-downs `protect: strict` holds."""
     held = strict.held_pools(facts.site, cluster)
     if not held:
         return
 
-    pools = _cluster_objects(facts, cluster, MACHINE_DEPLOYMENT)
-    health_checks = _cluster_objects(facts, cluster, MACHINE_HEALTH_CHECK)
-    machines = _cluster_objects(facts, cluster, MACHINE)
-
-    for pool in pools:
+    for pool in facts.list_objects(MACHINE_DEPLOYMENT, cluster.namespace):
         name = get_str(pool, "metadata", "name")
-        if name not in held:
-            continue
-        if get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
+        is_held = name in held and get_str(pool, "spec", "clusterName") == cluster.name
+        if is_held and get_annotation(pool, f"{AUTOSCALER_PREFIX}-max-size") is not None:
             subject = describe_object(pool)
             message = f"{subject} is autoscaled, but `protect` holds each scale-down until a run permits it"
             yield warning_row(message, f"list {name} under exempt.machineDeployments {APPLY_HINT}")
-
-        for health_check in _health_checks_selecting(pool, machines, health_checks):
-            subject = describe_object(health_check)
-            message = f"{subject} deletes machines of {name} without a permit, whatever its soak, checks and hooks"
-            yield warning_row(message, f"kubectl -n {cluster.namespace} get {MACHINE_HEALTH_CHECKS}")
-
-
-def _cluster_objects(facts: DoctorFacts, cluster: Cluster, kind: Kind) -> list[Object]:
-    resources = facts.list_objects(kind, cluster.namespace)
-    return [resource for resource in resources if get_str(resource, "spec", "clusterName") == cluster.name]
-
-
-def _health_checks_selecting(pool: Object, machines: list[Object], health_checks: list[Object]) -> Iterator[Object]:
-    """Yield the MachineHealthChecks that select a current or future Machine of the pool."""
-    name = get_str(pool, "metadata", "name")
-    label_sets = []
-    for machine in machines:
-        if get_label(machine, _POOL_LABEL) == name:
-            label_sets.append(get_dict(machine, "metadata", "labels"))
-    label_sets.append(get_dict(pool, "spec", "template", "metadata", "labels"))
-
-    for health_check in health_checks:
-        selector = get_selector(health_check, "spec", "selector")
-        if any(selector.matches(labels) for labels in label_sets):
-            yield health_check
 
 
 def _check_core_controller(facts: DoctorFacts) -> Iterator[ResultRow]:

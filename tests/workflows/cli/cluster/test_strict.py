@@ -194,14 +194,6 @@ def autoscaled(cluster: Installation) -> None:
     cluster.simulation.touch(pool)
 
 
-def health_check(cluster: Installation, label: str = "cluster.x-k8s.io/deployment-name") -> None:
-    spec = {"clusterName": "homelab", "selector": {"matchExpressions": [{"key": label, "operator": "Exists"}]}}
-    head = {"apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "MachineHealthCheck"}
-    items = [head | {"metadata": {"name": "nodes", "namespace": "default"}, "spec": spec}]
-    listing = head | {"kind": "MachineHealthCheckList", "metadata": {"resourceVersion": "7"}, "items": items}
-    cluster.replies["/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machinehealthchecks"] = 200, listing
-
-
 def may_be_deleted(cluster: Installation) -> None:
     record = cluster.simulation.cluster
     record.annotations[deletion.ALLOW_DELETION_ANNOTATION] = record.uid
@@ -210,7 +202,6 @@ def may_be_deleted(cluster: Installation) -> None:
 
 CASES: dict[str, Change] = {
     "is autoscaled": autoscaled,
-    "nodes deletes machines of": health_check,
     "so it can be deleted": may_be_deleted,
     "held pools": lambda c: c.the("RolloutPermit", "")["metadata"]["annotations"].pop(HELD_POOLS_ANNOTATION),
     "protect-cluster.default does not exist": lambda c: c.remove(
@@ -222,7 +213,6 @@ CASES: dict[str, Change] = {
 @pytest.mark.thorough
 @pytest.mark.parametrize("seen", CASES)
 def test_doctor_reports_what_weakens_strict(doctor: Run, cluster: Installation, seen: str) -> None:
-    health_check(cluster, "cluster.x-k8s.io/control-plane")
     assert problems(doctor, "protect")[1] == []
     CASES[seen](cluster)
     (row,) = problems(doctor, "protect")[1]

@@ -40,6 +40,17 @@ def checked_lab(management: Management, new_lab: NewLab, workers: int, settings:
     return lab
 
 
+def run_of_the_next_pass(lab: Lab) -> Run:
+    summary = pass_of_the_backstop(lab.management, lab.namespace)
+    assert "started " in summary, summary
+    return Run(lab.management, summary.rpartition("started ")[2].split()[0], lab.namespace)
+
+
+def settle(lab: Lab) -> None:
+    """Let the backstop make up for the event of the control plane's creation, which no Sensor delivers to a lab."""
+    lab.finish(run_of_the_next_pass(lab))
+
+
 def remediation_reason(lab: Lab, name: str) -> str | None:
     (machine,) = (each for each in lab.seen.machines if each["metadata"]["name"] == name)
     return {each["type"]: each["reason"] for each in machine["status"]["conditions"]}.get("OwnerRemediated")
@@ -86,13 +97,12 @@ def test_dead_worker_is_replaced_unattended_although_its_storage_is_unhealthy(
     lab = checked_lab(management, new_lab, 2, hooks("beforeMachine") | DATABASE)
     dead = lab.machines(WEB)[1]
     with database(lab, dead) as postgres:
-        pass_of_the_backstop(management, lab.namespace)
+        settle(lab)
         postgres.fail()
         cut_power(lab, dead)
         lab.assert_held(5)
 
-        name = pass_of_the_backstop(management, lab.namespace).rpartition("started ")[2].split()[0]
-        run = Run(management, name, lab.namespace)
+        run = run_of_the_next_pass(lab)
         lab.until(run, "the successor", lambda: dead not in lab.machines(WEB) and lab.available(WEB, 0) == 2, 400)
         postgres.recover()
         lab.finish(run)
@@ -104,6 +114,7 @@ def test_dead_worker_is_replaced_unattended_although_its_storage_is_unhealthy(
 
 def test_two_dead_workers_stay_and_finish_by_the_printed_commands(management: Management, new_lab: NewLab) -> None:
     lab = checked_lab(management, new_lab, 3, {})
+    settle(lab)
     dead = lab.machines(WEB)[:2]
     cut_power(lab, *dead)
     wait_for("both to count as down", lambda: advised(lab, f"--machine {dead[1]}"), 90, 5)
@@ -151,6 +162,7 @@ def test_rollout_replaces_a_dead_successor_but_keeps_one_that_dies_during_the_ne
 def test_max_in_flight_and_a_deleted_pool_with_two_dead_workers(management: Management, new_lab: NewLab) -> None:
     lab = checked_lab(management, new_lab, 3, {})
     lab.change(WEB, {"remediation": {"maxInFlight": 1}})
+    settle(lab)
     dead = lab.machines(WEB)[:2]
     for name in dead:
         lab.set_node(name, "off")
