@@ -126,7 +126,8 @@ def test_unused_permit_is_explained_by_the_back_off(install):
     site = checked(install)
     back_off(site)
     faults.cut_power(site, "w-2")
-    site.live(PASS + 120)
+    site.live(HOUR, until=lambda: bool(site.grants))
+    site.live(30)
     explained = cli(site, "explain")
     assert ("[back-off]" in explained, "delete-machine" in explained) == (True, False)
 
