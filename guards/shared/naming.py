@@ -86,6 +86,8 @@ STOP_AFTER_MACHINE = f"{KEY_PREFIX}stop-after-machine"
 Its value is the Workflow's name, so that it has no effect on the copy that Resubmit makes.
 """
 HOLD_ANNOTATION = f"{KEY_PREFIX}hold"  # on a Cluster: an operator has put the rollout on hold
+RUN_CORDON_ANNOTATION = f"{KEY_PREFIX}cordoned-by"
+"""The Node annotation with the name of the run that has cordoned it. A cordon without it is somebody else's."""
 PAUSE_CLUSTER_PATCH = '{"spec":{"paused":true}}'  # a merge patch that pauses all objects of a Cluster
 
 # Cluster API's annotations for in-place updates.
