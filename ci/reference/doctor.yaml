@@ -51,8 +51,8 @@ exempt:
   do: Correct or remove the name.
 gate-leftovers:
   means: No cluster in [watch mode](watch-mode.md) still has the binding of a gate. It would hold rollouts that no run
-    permits.
-  do: Delete the binding. **Any change that it holds then rolls out at once.**
+    permits. Nor does a namespace without `protect` still have its policies.
+  do: Run the printed command. **Any change that is held or rejected then takes effect at once.**
 gate-overrides:
   means: No [override](stop-and-override.md#overrides) lets machines through the gate without a run.
   do: Run `capi-rollout gate close`.

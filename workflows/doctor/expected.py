@@ -188,6 +188,8 @@ def _protection_objects(site: Site) -> Iterator[ObjectKey]:
         if not site.enforces(cluster):
             yield ObjectKey(BINDING, ALL_NAMESPACES, protection.binding_name(cluster.namespace, cluster.name))
     for namespace in site.namespaces:
+        for name in objects.list_unneeded_protection(site, namespace):
+            yield ObjectKey(BINDING, ALL_NAMESPACES, name)
         for manifest in objects.build_protection_objects(site, namespace):
             kind = POLICY if manifest["kind"] == POLICY.name else BINDING
             yield ObjectKey(kind, ALL_NAMESPACES, manifest["metadata"]["name"])

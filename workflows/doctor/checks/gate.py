@@ -30,7 +30,7 @@ from workflows.holding.evidence import GateGap
 from workflows.holding.policy import read_policy
 from workflows.live.gate import Liveness
 from workflows.manifests.admission import protection
-from workflows.manifests.admission.objects import CRD_FILE
+from workflows.manifests.admission.objects import CRD_FILE, list_unneeded_protection
 from workflows.site import Cluster
 
 _APPLY_CRD = f"kubectl apply -f overlay/management/capi-rollout/{CRD_FILE}"
@@ -239,3 +239,17 @@ def check_leftover_bindings(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield failure_row(message, f"kubectl delete {BINDING.name.lower()} {name}")
     if not leftover_bindings:
         yield good("no watch-mode cluster has a binding")
+    yield from _check_leftover_protection(facts)
+
+
+def _check_leftover_protection(facts: DoctorFacts) -> Iterator[ResultRow]:
+    """Warn of the policies that `protect` has left in a namespace. No GitOps tool prunes them."""
+    for namespace in facts.site.namespaces:
+        unneeded = list_unneeded_protection(facts.site, namespace)
+        try:
+            names = [name for name in unneeded if facts.get(BINDING, ALL_NAMESPACES, name)]
+        except NotServed:
+            return
+        if names:
+            message = f"protect is off in {namespace}, but its policies remain; deleting them admits a retried prune"
+            yield warning_row(message, f"kubectl delete {BINDING.name.lower()},{POLICY.name.lower()} {' '.join(names)}")

@@ -130,6 +130,17 @@ def build_protection_objects(site: Site, namespace: str) -> list[Manifest]:
     return policies + bindings
 
 
+def list_unneeded_protection(site: Site, namespace: str) -> list[str]:
+    """Return the names of the namespace-wide policies of `protect`, if none of the namespace's clusters has that key.
+
+    Each has a binding of the same name.
+    """
+    if any(map(site.protects, site.clusters_in(namespace))):
+        return []
+    names = [module.policy_name(namespace) for module in (deletion, namespaces, infrastructure, definitions)]
+    return [protection.scale_policy_name(namespace), *names]
+
+
 def _gate_policy(site: Site, namespace: str) -> Manifest:
     """Return the admission policy for all of a namespace's gated clusters."""
     clusters = list(filter(site.enforces, site.clusters_in(namespace)))

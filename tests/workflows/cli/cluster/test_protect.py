@@ -139,6 +139,15 @@ def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
 
 
 @pytest.mark.thorough
+def test_doctor_names_the_policies_that_remain_after_protect_is_turned_off(doctor: Run, folder: Path) -> None:
+    assert problems(doctor, "gate-leftovers")[1] == []
+    site(folder, protect=False)
+    (row,) = problems(doctor, "gate-leftovers")[1]
+    parts = re.findall(r"capi-rollout-protect-(\w+)\.default", row)
+    assert sorted(parts) == ["cluster", "crds", "infrastructure", "scale"]
+
+
+@pytest.mark.thorough
 def test_doctor_reports_leftover_protect_policy_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
     site(folder, enforce=False)
     assert any("capi-rollout-protect.default.homelab" in row for row in problems(doctor, "gate-leftovers")[1])
