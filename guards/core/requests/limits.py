@@ -23,7 +23,6 @@ def with_limits(state: WorkflowState, record: RequestRecord, parameters: Paramet
         leaves_workers=leaves_workers(record, parameters),
         left_pool_names=record.left_pool_names if is_bound(record, parameters) else (),
         unadvised_pool_names=record.left_pool_names if asks_for_no_pool else (),
-        has_left_pools=bool(record.left_pool_names),
         is_automatic=request.submission.origin.is_automatic if request else bool(parameters.workflow_uid),
         submitted_at=request.submission.created_at if request else None,
     )

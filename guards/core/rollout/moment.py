@@ -19,6 +19,7 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait
+from guards.core.gate.replacements.cluster_baseline import is_kept_for_other_pools
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.readings import CheckReading
@@ -147,6 +148,11 @@ def unsettled_findings(poll: Poll, lease_state: LeaseState) -> list[Finding]:
     """Return what keeps the cluster from being settled. Empty if preflight would find nothing to do."""
     if findings := [*check_pools_exist(poll), *_unknown_status_findings(poll)]:
         return findings
+
+    if is_kept_for_other_pools(poll):  # each run of this scope would survey again, so it would never settle
+        gate = gate_of(poll.snapshot)
+        gate = replace(gate, records=replace(gate.records, cluster_baseline=None))
+        poll = replace(poll, snapshot=replace(poll.snapshot, gate=gate))
 
     result = preflight(poll, lease_state, newer_run=None, holder=None)
     if result.decision is Decision.CONVERGED:

@@ -131,7 +131,7 @@ def test_successor_must_pass_the_node_test(pending: tuple[str, ...]) -> None:
     lab.apps.fail_test("dns", lambda _: "w-1" in lab.removed and lab.seconds < 30 * MINUTE)
     run = replace_machine(lab, "w-1", 3600)
     assert (run.exit, lab.removed, lab.seconds > 30 * MINUTE) == (0, ["w-1"], True)
-    assert "workloads" not in permit_edits.status(lab)
+    assert ("workloads" in permit_edits.status(lab)) is bool(pending)
 
 
 def test_baseline_of_a_stopped_rollout_is_kept() -> None:

@@ -46,9 +46,3 @@ def test_pools_that_a_person_has_left_out_bind_no_run_of_a_person(origin, names)
 def test_only_a_persons_ordinary_run_advises_a_run_of_the_pools_that_were_left_out(origin, is_repair, names):
     record = replace(after_a_stop(origin, is_repair=is_repair), left_pool_names=("x",))
     assert with_limits(WorkflowState(), record, THREE_POOLS.parameters).unadvised_pool_names == names
-
-
-@pytest.mark.parametrize("names", [("x",), ()])
-def test_every_run_knows_whether_the_rollout_goes_pool_by_pool(names):
-    record = replace(after_a_stop(), left_pool_names=names)
-    assert with_limits(WorkflowState(), record, THREE_POOLS.parameters).has_left_pools is bool(names)

@@ -1,13 +1,13 @@
 """When the cluster's baseline begins and ends, and what a survey changes in it."""
 
 from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.replacements.cluster_baseline import (
     has_current_survey,
+    is_kept_for_other_pools,
     is_rollout_at_its_end,
     lacks_baseline,
     latest_survey,
@@ -322,27 +322,49 @@ def test_acceptance_for_an_earlier_spec_does_not_cancel_a_later_one():
     assert rollout_baseline(during(with_accepted(during().snapshot, earlier))).accepted_names == (WEB,)
 
 
-def test_rollout_that_goes_pool_by_pool_keeps_its_baseline_until_the_last_pool():
-    assert to_store(during(BEGUN, surveyed(), w=NEW, x=OLD, pools="w")) is not None
-    assert to_store(during(BEGUN, surveyed(), w=NEW, x=NEW, pools="w")) is None
+RUNS = {
+    "one pool": {"pools": "w"},
+    "the control plane": {"scope": "control-plane"},
+    "the workers": {"scope": "workers", "pools": "w"},
+    "a repair": {"repair": True},
+    "a repair of one scope": {"repair": True, "scope": "control-plane"},
+    "a stopping run": STOPPING,
+    "a named machine": {"replaceMachine": "w-0"},
+}
+REST_OF_THE_CLUSTER = {
+    "is up to date": ({"x": NEW}, False),
+    "has an outdated machine": ({"x": "old new new"}, True),
+    "awaits an upgrade": ({"x": NEW, "x_pool": {"pending_upgrade_message": "an upgrade"}}, True),
+    "may be outdated": ({"x": NEW, "x_pool": {"unknown_state_reasons": ("a template is missing",)}}, True),
+}
 
 
-def test_run_of_one_scope_ends_its_baseline_although_the_other_is_outdated():
-    assert to_store(during(BEGUN, surveyed(), scope="control-plane")) is None
+@pytest.mark.parametrize("run", RUNS)
+@pytest.mark.parametrize("rest", REST_OF_THE_CLUSTER)
+def test_cluster_and_not_the_run_decides_whether_the_baseline_ends(run, rest):
+    facts, is_kept = REST_OF_THE_CLUSTER[rest]
+    assert (to_store(during(BEGUN, surveyed(), w=NEW, **facts, **RUNS[run])) is not None) is is_kept
+
+
+@pytest.mark.parametrize("is_exempt", [True, False])
+def test_outdated_control_plane_keeps_the_baseline_unless_it_needs_no_run(is_exempt):
+    poll = during(BEGUN, surveyed(), cp=OLD, w=NEW, cp_pool={"is_exempt": is_exempt}, scope="workers")
+    assert (to_store(poll) is None) is is_exempt
+
+
+def test_baseline_is_kept_while_the_named_machine_is_still_there():
+    assert to_store(during(BEGUN, surveyed(), w=NEW, replaceMachine="w-1")) is not None
 
 
 @pytest.mark.parametrize(
-    ("name", "workers", "read_before_the_run", "is_kept"),
+    ("stored", "facts", "is_for_others"),
     **cases({
-        "the named machine is still there": ("w-1", NEW, 0, True),
-        "it is gone": ("w-0", NEW, 1, False),
-        "an earlier rollout has machines left": ("w-0", OLD, 1, True),
-        "the baseline is the run's own": ("w-0", OLD, 0, False),
+        "only the workers are left": (BEGUN, {}, True),
+        "a workload is owed": (owing(), {}, False),
+        "the scope has a machine left": (BEGUN, {"cp": OLD}, False),
+        "no pool has": (BEGUN, {"w": NEW}, False),
+        "there is none": (None, {}, False),
     }),
 )  # fmt: skip
-def test_replacement_of_one_machine_ends_only_its_own_baseline(name, workers, read_before_the_run, is_kept):
-    stored = replace(BEGUN, read_at=after(-3500 - read_before_the_run))
-    poll = with_snapshot(
-        during(stored, surveyed(), w=workers, replaceMachine=name), server_clock_offset=timedelta(seconds=100.5)
-    )
-    assert (to_store(poll) is not None) is is_kept
+def test_baseline_is_no_concern_of_a_finished_scope_unless_a_run_of_it_could_help(stored, facts, is_for_others):
+    assert is_kept_for_other_pools(during(stored, scope="control-plane", **facts)) is is_for_others
