@@ -13,6 +13,7 @@ from itertools import chain
 from typing import Any
 
 from guards.core.model import Machine, Memoizing, Pool, Snapshot
+from guards.core.rotation import has_other_removals
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
 from guards.shared.runs import RunKind
@@ -75,14 +76,24 @@ class Poll(Memoizing):
         return tuple(pool for scope in self.scopes for pool in self.snapshot.pools_in_scope(scope) if self.covers(pool))
 
     def covers(self, pool: Pool) -> bool:
-        """Return whether the pool is in this run's scope, and named if the run names any."""
-        return pool.is_covered_by(self.parameters)
+        """Return whether the pool is in this run's scope, named if the run names any, and not left to `submit`."""
+        return pool.is_covered_by(self.parameters) and not self.leaves_to_a_person(pool)
+
+    def leaves_to_a_person(self, pool: Pool) -> bool:
+        """Return whether this is an automatic run, and the worker pool has a change that waits for `submit`."""
+        if not (self.run_state.workflow.is_automatic and pool.scope is Scope.WORKERS and self.is_unrequested(pool)):
+            return False
+        machines = [machine for machine in self.snapshot.machines_in_pool(pool) if machine.deleting_since is None]
+        is_changed = len(machines) > pool.replicas or any(machine.outdated_reasons for machine in machines)
+        return (is_changed or bool(pool.pending_upgrade_message)) and not pool.is_exempt
 
     @cached_property
     def unnamed_pools(self) -> tuple[Pool, ...]:
-        """Return the worker pools that this run leaves out because it names other pools."""
-        workers = self.snapshot.pools_in_scope(Scope.WORKERS) if self.parameters.pools else ()
-        return tuple(pool for pool in workers if not self.covers(pool))
+        """Return the worker pools that this run leaves out, because it names other pools or leaves them to a person."""
+        workers = self.snapshot.pools_in_scope(Scope.WORKERS)
+        if self.parameters.pools:
+            return tuple(pool for pool in workers if not self.covers(pool))
+        return tuple(filter(self.leaves_to_a_person, workers)) if self.parameters.covers(Scope.WORKERS) else ()
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
@@ -118,9 +129,14 @@ class Poll(Memoizing):
         return self.run_state.workflow.binding_stop.holds(pool)
 
     def is_unrequested(self, pool: Pool) -> bool:
-        """Return whether the pool waits for `submit`: a `--pool` run has left it, or the trigger has no claim to it."""
+        """Return whether nobody has asked this run for the pool's change.
+
+        A `--pool` run has left it, the trigger has no claim to it, or this run is only to rotate certificates.
+        """
         workflow = self.run_state.workflow
-        return pool.scope is Scope.WORKERS and (workflow.leaves_workers or pool.name in workflow.left_pool_names)
+        if pool.scope is Scope.CONTROL_PLANE:
+            return workflow.is_rotation and has_other_removals(self.snapshot, pool)
+        return workflow.leaves_workers or pool.name in workflow.left_pool_names
 
     @cached_property
     def pool_names_to_advise(self) -> tuple[str, ...]:
@@ -194,7 +210,9 @@ class Poll(Memoizing):
     def _copy(self, run_state: RunState, *, keeps_results: bool) -> Poll:
         poll = Poll(self.snapshot, run_state, self.parameters)
         results = self.memoized_results.copy() if keeps_results else {}
-        vars(poll).update(scopes=self.scopes, pools=self.pools, machines=self.machines, memoized_results=results)
+        vars(poll).update(scopes=self.scopes, memoized_results=results)
+        if run_state.workflow is self.run_state.workflow:  # it decides which pools the run covers
+            vars(poll).update(pools=self.pools, machines=self.machines)
         return poll
 
 

@@ -169,6 +169,8 @@ class RequestRecord:
     """When each topic was last delivered to the receiver."""
     baseline_at: datetime | None = None
     """The time before which no change gets an automatic run (`requests.baseline`). The backstop sets it."""
+    rotation_baseline_at: datetime | None = None
+    """When the backstop first saw that the provider rotates certificates. It starts no rotation that was due before."""
 
 
 def control_plane_of(snapshot: Snapshot) -> Pool | None:

@@ -22,6 +22,7 @@ from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState, has_run_ended
 from guards.core.poll import Poll
 from guards.core.verdict import Result, Verdict
+from guards.core.wording.commands import submit_everything
 from guards.core.wording.run.active_run import current_notifications
 from guards.core.wording.run.notifications import Message, had_nothing_to_do, result_message
 from guards.exits import Exit
@@ -115,6 +116,8 @@ class Notifier:
             # The state of the last step's machines says little about the whole run, so keep only the notes.
             result = replace(result, sentence="; ".join(result.notes))
         message = result_message(poll.parameters, result, poll.now, poll.run_state, poll)
+        if result.exit is Exit.DONE and any(map(poll.leaves_to_a_person, poll.snapshot.pools)):
+            message = replace(message, commands=(str(submit_everything(poll)),))
         self._deliver(poll, message)
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:

@@ -163,6 +163,8 @@ class MachineRecord(ObjectRecord):
     bootstrap_config: ObjectRecord
     infrastructure: ObjectRecord
 
+    has_expiring_certificates: bool = False  # within a KubeadmControlPlane's `certificatesExpiryDays`
+
     # The host
     server_address: str = ""  # of the physical server that it occupies, which keeps the address for its next machine
     host: str = ""  # the host's UUID, in a simulation whose hosts outlive their machines
@@ -218,7 +220,7 @@ class MachineRecord(ObjectRecord):
 
     @property
     def up_to_date(self) -> bool:
-        return self.template == self.pool.template
+        return self.template == self.pool.template and not self.has_expiring_certificates
 
     def has_condition(self, condition_type: str, status: str = "True") -> bool:
         condition = self.conditions.get(condition_type)

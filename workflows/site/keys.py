@@ -123,9 +123,9 @@ class SiteKeys(ConfigSection):
     """
     backstop: Backstop | None = None
     """Check every ten minutes, and notify you of what waits. `true` starts only the run of a control-plane change that
-    has had none. `continue`, the default, also continues a rollout after a harmless interruption. `all` also starts
-    runs for worker-only commits and certificate rotations. With `events.enabled: false`, the default is to start no
-    run. See docs/unattended.md#the-backstop.
+    has had none. `continue`, the default, also continues a rollout after a harmless interruption, and starts
+    certificate rotations. `all` also starts runs for worker-only commits. With `events.enabled: false`, the default is
+    to start no run. See docs/unattended.md#the-backstop.
     """
     backstop_ping: PingSecret | None = None
     """Name of a Secret in `argo.namespace` with the key `url`, and optionally `proxy`. The backstop sends a GET there

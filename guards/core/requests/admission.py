@@ -28,6 +28,7 @@ from guards.core.model import Pool
 from guards.core.poll import Poll
 from guards.core.request_record import (
     HARMLESS_ENDINGS,
+    HELD_TOPIC,
     Ending,
     Origin,
     RequestRecord,
@@ -212,7 +213,9 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
     request = _new_request(poll, record, submission)
     if submission.origin is Origin.TRIGGER and needs_claim(parameters):
         request = _with_worker_claim(poll, record_withdrawn_change(poll, record), request)
+    reminders = _reminders_to_keep(poll, record, request)
     record = with_request(record, snapshot, request)
+    record = replace(record, notified_at_by_topic={**record.notified_at_by_topic, **reminders})
     record = with_left_pools(poll, record, adds_unnamed=request.is_persons_rollout)
 
     if parameters.tcp_generation:
@@ -222,6 +225,15 @@ def record_admitted_run(poll: Poll, record: RequestRecord, submission: Submissio
         # Mark the current generation, or its late event would start a run without the limits that a person has set.
         return with_generation(record, snapshot)
     return record
+
+
+def _reminders_to_keep(poll: Poll, record: RequestRecord, request: RolloutRequest) -> dict[str, datetime]:
+    """Return when the waiting work was announced, if an edit leaves that as it is. It is then no news after the run."""
+    if request.submission.origin is not Origin.TRIGGER or has_machines_to_change(poll):
+        return {}
+    if request.scope is not Scope.CONTROL_PLANE and not record.left_pool_names:
+        return {}
+    return {topic: at for topic, at in record.notified_at_by_topic.items() if topic.startswith(HELD_TOPIC)}
 
 
 def _with_worker_claim(poll: Poll, record: RequestRecord, request: RolloutRequest) -> RolloutRequest:

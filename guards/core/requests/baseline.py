@@ -6,6 +6,8 @@ because somebody may be holding it back. A person's run starts it, and so does a
 
 `admission` applies that to triggered runs, `lost_events` to the runs that the backstop starts in their place, and
 `continuation` to its other runs. The backstop stores the baseline in the `RequestRecord`, so that advice knows it too.
+
+An upgrade need not move the baseline. So `rotations` also have their own, the first pass that could have started one.
 """
 
 from dataclasses import replace
@@ -40,6 +42,8 @@ def with_baseline(record: RequestRecord, snapshot: Snapshot, backstop_created_at
     """Return the record with the baseline. A generation that may be older is marked as handled in the same write."""
     if since := waiting_before_backstop(record, snapshot, backstop_created_at):
         record = replace(with_generation(record, snapshot), waiting_since=since)
+    if record.rotation_baseline_at is None and any(pool.cert_rotation_lead_time for pool in snapshot.pools):
+        record = replace(record, rotation_baseline_at=snapshot.server_time)
     return replace(record, baseline_at=find_baseline(record, snapshot, backstop_created_at))
 
 

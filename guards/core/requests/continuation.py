@@ -1,10 +1,11 @@
 """Decide which run the backstop may start for a Cluster that has work left, and no active run.
 
-The backstop is a periodic Workflow that looks for rollouts which lack a run. It may start a run in two cases:
+The backstop is a periodic Workflow that looks for rollouts which lack a run. It may start a run in three cases:
 
 - The last run ended for a harmless reason, such as a lost pod. The backstop continues it with the same arguments, but
   only for the specs that it was started for.
 - With `backstop: all`, there is a new change that triggers no run, such as a commit to the workers alone.
+- Only expiring certificates have outdated the control plane (`rotations`).
 
 The backstop never continues a stopped pool, `left_pools`, a failure, a repair run or a run from before the `baseline`.
 Each of its executions is called a "pass".
@@ -41,6 +42,7 @@ from guards.core.request_record import (
 )
 from guards.core.requests.baseline import predates_baseline
 from guards.core.requests.left_pools import has_only_left_work, with_left_pools
+from guards.core.requests.rotations import ROTATION_SUFFIX, is_rotation, is_rotation_wanted, would_be_rotation
 from guards.core.rollout.advance import build_first_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.outlook import has_work_left, scope_for_next_run, scopes_with_work
@@ -112,13 +114,32 @@ def arguments_of_next_run(
 ) -> dict[str, str] | None:
     """Return the arguments of the run that the backstop may start, or None. Preflight may still refuse it."""
     snapshot = poll.snapshot
-    request = record.request
     if starts not in (BackstopStarts.CONTINUE, BackstopStarts.ALL):
         return None  # the other settings at most make up for missed triggers, see `lost_events`
-    if record.cluster_uid != snapshot.cluster.uid or snapshot.backup_restore_evidence:
+    if record.cluster_uid not in ("", snapshot.cluster.uid) or snapshot.backup_restore_evidence:
         return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
     if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
+    return _arguments_for_a_request(poll, record, lease_state, starts) or _rotation_arguments(poll, record, lease_state)
+
+
+def _rotation_arguments(poll: Poll, record: RequestRecord, lease_state: LeaseState) -> dict[str, str] | None:
+    request = record.request
+    is_unfinished = request is not None and record.run_ending is not Ending.SUCCEEDED
+    if request and is_unfinished and not _allows_another_run(request, record, poll.snapshot, lease_state):
+        return None
+    is_due = is_rotation_wanted(poll, record, lease_state) and _can_start_unattended(poll)
+    return {"scope": Scope.CONTROL_PLANE.value} if is_due else None
+
+
+def _arguments_for_a_request(
+    poll: Poll, record: RequestRecord, lease_state: LeaseState, starts: BackstopStarts
+) -> dict[str, str] | None:
+    """Return the arguments of a run that continues the last one, or that `backstop: all` asks for."""
+    snapshot = poll.snapshot
+    request = record.request
+    if not record.cluster_uid:
+        return None  # no run is recorded, and no pass has seen the Cluster at rest
     if is_all_work_stopped(poll, record) or predates_baseline(record):
         return None
     if request and not _allows_another_run(request, record, snapshot, lease_state):
@@ -186,6 +207,9 @@ def _is_a_new_change(poll: Poll, record: RequestRecord) -> bool:
         return False  # a change of the control plane gets its run from the trigger
 
     request = record.request
+    has_same_workers = request and request.spec_fingerprints.workers == fingerprint_specs(poll.snapshot).workers
+    if is_rotation(request) and has_same_workers:
+        return False  # what the rotation has left was waiting for a person before it
     if request is None or request.requested_scope is Scope.ALL:
         return True
     # A person has limited the rollout to one scope, so all of the work must be within it.
@@ -232,6 +256,8 @@ def count_runs_without_progress(snapshot: Snapshot, record: RequestRecord) -> in
         return 0
     if record.run_ending is Ending.HOLD:
         return 0  # the operator's hold annotation has ended the run
+    if is_rotation(request) and record.run_ending is Ending.SUCCEEDED:
+        return 0  # further machines have become due since
     if count_outdated(snapshot, request.scope) < request.outdated_count:
         return 0
 
@@ -251,6 +277,7 @@ def next_run_name(snapshot: Snapshot, record: RequestRecord, parameters: Paramet
     pools = tuple(pool for pool in snapshot.pools if parameters.reads(pool.scope))
     fingerprints = fingerprint_specs(replace(snapshot, pools=pools))
     facts = [snapshot.cluster.uid, earlier_run, str(record.run_ending), str(record.waiting_since)]
-    return run_name_prefix(snapshot.cluster.name) + fingerprint(
+    name = run_name_prefix(snapshot.cluster.name) + fingerprint(
         *facts, fingerprints.control_plane, fingerprints.workers
     )
+    return name + ROTATION_SUFFIX if would_be_rotation(snapshot, record, parameters.scope) else name

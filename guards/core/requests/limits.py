@@ -7,6 +7,7 @@ from guards.core.request_record import (
     RequestRecord,
     request_of_run,
 )
+from guards.core.requests.rotations import is_rotation
 from guards.core.requests.workers import leaves_workers
 from guards.core.stops.runs import binding_stop, is_bound
 from guards.parameters import Parameters
@@ -21,6 +22,7 @@ def with_limits(state: WorkflowState, record: RequestRecord, parameters: Paramet
         recorded_stop=record.stop,
         binding_stop=binding_stop(record, parameters),
         leaves_workers=leaves_workers(record, parameters),
+        is_rotation=is_rotation(request),
         left_pool_names=record.left_pool_names if is_bound(record, parameters) else (),
         unadvised_pool_names=record.left_pool_names if asks_for_no_pool else (),
         is_automatic=request.submission.origin.is_automatic if request else bool(parameters.workflow_uid),

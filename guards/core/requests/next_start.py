@@ -16,6 +16,7 @@ from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import choose_run, record_backstop_pass
 from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, TriggeredRun, decide_missed_run
+from guards.core.requests.rotations import ROTATION_SUFFIX
 from guards.core.requests.workers import WorkerClaim, find_worker_claim, needs_claim
 from guards.core.rollout.advance import build_first_poll
 from guards.core.rollout.rules.outlook import scopes_with_work
@@ -132,4 +133,7 @@ def _predict_chosen_run(
     run = choose_run(pass_poll, record_backstop_pass(pass_poll, record), lease_state, starts)
     if run is None:
         return Start.MANUAL
-    return Start.UNKNOWN if run.is_refused else Start.AUTOMATIC  # it starts if the cause of the refusal passes
+    if run.is_refused:
+        return Start.UNKNOWN  # it starts only if the cause passes
+    leaves_a_commit = run.name.endswith(ROTATION_SUFFIX) and Scope.WORKERS in scopes_with_work(pass_poll)
+    return Start.UNKNOWN if leaves_a_commit else Start.AUTOMATIC

@@ -221,7 +221,7 @@ def up_to_date_condition(machine: MachineRecord) -> ConditionValue:
     """Return the UpToDate condition, whose message lists how the Machine differs from its pool's template."""
     desired = machine.pool.template
     actual = machine.template
-    differences = []
+    differences = ["* Certificates will expire soon"] if machine.has_expiring_certificates else []
     if desired.version != actual.version:
         differences.append(f"* Version {actual.version}, {desired.version} required")
     if desired.config != actual.config:

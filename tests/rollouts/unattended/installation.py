@@ -23,7 +23,7 @@ from guards.subcommand_parameters import BackstopParameters
 from guards.workloads.monitor import WorkloadMonitor
 from tests.rollouts.replicated.terminal import Client, Terminal
 from tests.rollouts.unattended.argo import Argo, Workflow
-from tests.rollouts.unattended.judge import RequestJudge
+from tests.rollouts.unattended.rotation_judge import RotationJudge
 from tests.support.rollouts import kubelets
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import HOUR
@@ -47,6 +47,7 @@ class Installation(Argo):
         """`starts` is the backstop's parameter, or None without a backstop."""
         self.starts, self.has_trigger = starts, has_trigger
         self.unbootable, self.expiries, self.pings = set(), {}, []
+        self.certificate_dates, self.expiry_days, self.certificate_age = {}, 30, timedelta(days=335)
         self.runs, self.listeners = [], []
         self.next_pass, self.is_connected, self.receiver_error = PASS, True, None
         automatic_runs = (starts or "trigger") if has_trigger else "none"
@@ -54,7 +55,7 @@ class Installation(Argo):
         super().__init__(
             settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true"
         )
-        self.referee = RequestJudge(self)
+        self.referee = RotationJudge(self)
         if starts:
             self.add_cron_workflow()
         self.send_event()
@@ -159,7 +160,7 @@ class Installation(Argo):
     def push_revert(self, pool: str) -> None:
         """Give the pool the spec of its oldest machine again."""
         config = self.machines(self.pool(pool))[0].template.config
-        if config == self.pool(pool).template.config or config == "expiring":
+        if config == self.pool(pool).template.config:
             return
         self.push_config(pool, config)
 
@@ -277,13 +278,30 @@ class Installation(Argo):
 
     # What happens by itself
 
-    def rotate_certificates(self) -> None:
-        """Have the kubeadm provider call its machines outdated, without a change to its spec."""
+    def rotate_certificates(self, *names: str) -> None:
+        """Let the control plane's certificates come within `certificatesExpiryDays`, which changes no spec."""
         self.note("rotation")
-        for machine in self.machines(self.control_plane):
-            machine.template = replace(machine.template, config="expiring")
+        for machine in map(self.machine, names) if names else self.machines(self.control_plane):
+            machine.has_expiring_certificates = True
+            self.certificate_dates.setdefault(machine.name, self.now() + timedelta(days=self.expiry_days))
+            self.touch(machine)
         self.referee.rotated()
         self.refresh_all()
+
+    def _render(self, record):
+        """Add what only a cluster that rotates its certificates has. Its machines are then nearly a year old."""
+        item = super()._render(record)
+        if record.kind == "KubeadmControlPlane":
+            item, before = copy.deepcopy(item), {"certificatesExpiryDays": self.expiry_days}
+            if item["apiVersion"].endswith("v1beta1"):
+                item["spec"]["rolloutBefore"] = before
+            else:
+                item["spec"]["rollout"]["before"] = before
+        if record.kind == "Machine" and (date := self.certificate_dates.get(record.name)):
+            item = item | {"status": item["status"] | {"certificatesExpiryDate": f"{date:%FT%TZ}"}}
+            created_at = record.created_at - self.certificate_age
+            item["metadata"] = item["metadata"] | {"creationTimestamp": f"{created_at:%FT%TZ}"}
+        return item
 
     def expire_soon(self) -> None:
         self.note("expiry")

@@ -96,7 +96,8 @@ def test_a_certificate_rotation(install, starts):
     site.idle(8 * DAY, stride=4 * DAY)
     site.rotate_certificates()
     site.send_event()
-    needs_the_opt_in(site)
+    finishes_alone(site)
+    assert not site.notices
 
 
 @pytest.mark.parametrize("starts", ["lost-events", "continue", "all"])

@@ -106,7 +106,7 @@ def test_a_triggered_run_leaves_what_the_person_left(install, starts, edit):
     run = settle(site)
     site.live(3 * PASS)
     assert not set(W) & set(site.removed)
-    assert run.exit == 3
+    assert run.exit == 0
     site.submit()
     assert settle(site).exit == 0
     assert site.converged

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from guards.kube.capi.control_planes import kubeadm
-from tests.rollouts.unattended.recipes import add_check, cli, follow, remedy_with
+from tests.rollouts.unattended.recipes import add_check, cli, follow, pages, remedy_with
 from tests.rollouts.unattended.test_cluster_class import Classy
 from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import DAY, HOUR
@@ -51,15 +51,32 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
         site.push_replicas("cp", replicas)
         site.live()
         assert (len(site.machines(site.control_plane)), workers_removed(site)) == (replicas, 0)
-        assert (site.runs[-1].exit, site.runs[-1].sentence.count("[new-run]")) == (3, 1)
+        assert site.runs[-1].exit == 0
+    assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
+
+
+@pytest.mark.parametrize("replicas", [3, 5])
+@pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
+def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):
+    site = install(workers={"w": 2, "x": 1})
+    site.push("w")
+    if waits_for == "the next pool":
+        site.submit(pools="x")
+    elif waits_for == "the end of a stop":
+        site.stop()
+    site.live()
+    since = site.seconds + 1
+    site.live(2)
+    site.push_replicas("cp", replicas)
+    site.live(2 * HOUR)
+    assert (pages(site, since), workers_removed(site)) == ([], 0)
 
 
 def test_the_waiting_commit_is_announced_and_the_printed_command_rolls_it_out(install):
-    site = install(None)
+    site = install()
     site.push("w")
     site.push_replicas("cp", 5)
     site.live()
-    assert "capi-rollout submit" in site.runs[-1].sentence
     assert site.advised("capi-rollout submit")
     assert "starts by itself" not in cli(site, "explain").replace("none starts by itself", "")
 
@@ -280,7 +297,7 @@ def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_comm
     site.push_config("cp", original)
     site.live(4 * HOUR)
     assert not site.removed
-    assert "[new-run]" in site.runs[-1].sentence
+    assert site.runs[-1].exit == 0
 
     follow(site, remedy_with(site, " submit "))
     site.live()

@@ -10,6 +10,7 @@ from guards.core.poll import Poll, is_state_unknown
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
+from guards.parameters import Scope
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import (
     continue_remedy,
@@ -67,15 +68,20 @@ def operator_stop_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("stopped", "it stays held, because its rollout was stopped", remedies=(remedy,))
 
     if poll.is_unrequested(request.pool) and is_rollout:
-        why = "the edit that started this run replaces no control-plane machine"
-        if request.pool.name in poll.run_state.workflow.left_pool_names:
-            why = "a run with --pool has left it out"
         remedy = new_run_remedy(commands.submit_after_stop(poll))
-        yield Finding("new-run", f"its change waits for `submit`, because {why}", remedies=(remedy,))
+        yield Finding("new-run", _why_unrequested(poll, request.pool), remedies=(remedy,))
 
     paused = poll.blocking_pauses or request.pool.paused_object_names
     if paused:
         yield Finding("paused", f"{join_truncated(paused)} is paused")
+
+
+def _why_unrequested(poll: Poll, pool: Pool) -> str:
+    if pool.scope is Scope.CONTROL_PLANE:
+        return "this run may only rotate certificates, but machines are to be removed for another reason"
+    if pool.name in poll.run_state.workflow.left_pool_names:
+        return "its change waits for `submit`, because a run with --pool has left it out"
+    return "its change waits for `submit`, because the edit that started this run replaces no control-plane machine"
 
 
 def unknown_health_holds(request: PermitRequest) -> Iterator[Finding]:

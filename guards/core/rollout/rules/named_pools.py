@@ -86,8 +86,9 @@ def describe_pools_left(poll: Poll) -> list[str]:
 
 
 def pools_left(poll: Poll) -> list[Pool]:
-    """Return the pools with a pending change that the run does not name. Empty if it names none."""
-    others = [pool for pool in poll.snapshot.pools if poll.parameters.pools and not poll.covers(pool)]
+    """Return the pools with a pending change that the run does not name, or leaves to a person."""
+    named_out = [pool for pool in poll.snapshot.pools if poll.parameters.pools and not poll.covers(pool)]
+    others = named_out or poll.unnamed_pools
     return [pool for pool in others if not pool.is_exempt and _is_pending(poll, pool)]
 
 

@@ -46,6 +46,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
         is_unattended=False,
         binding_stop=Stop(),
         leaves_workers=False,
+        is_rotation=False,
         left_pool_names=(),
         is_automatic=False,
         submitted_at=None,

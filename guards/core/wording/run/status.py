@@ -40,10 +40,10 @@ def describe_rollout(poll: Poll) -> str:
     for pool in poll.skipped_pools:
         if poll.is_stopped(pool) and is_outdated(poll.snapshot, pool):
             parts.append(f"{pool} stays stopped")
-        elif pool in poll.unnamed_pools and is_outdated(poll.snapshot, pool):
-            parts.append(f"{pool} stays held")
         elif poll.is_unrequested(pool) and is_outdated(poll.snapshot, pool):
             parts.append(f"{pool} waits for `submit`")
+        elif pool in poll.unnamed_pools and is_outdated(poll.snapshot, pool):
+            parts.append(f"{pool} stays held")
     if poll.parameters.enforce:
         parts.append(f"enforced: {summarize_gate(poll)}")
     parts += map(str, upcoming_storage_failures(poll))
@@ -155,6 +155,8 @@ def describe_what_is_left(poll: Poll, scope: Scope) -> list[str]:
 def describe_up_to_date(poll: Poll, scope: Scope) -> str:
     """Return the clause with which the status message of a successful step begins."""
     pools = [pool for pool in poll.snapshot.pools_in_scope(scope) if pool not in poll.unnamed_pools]
+    if not pools:
+        return f"{scope}: nothing to do in this run"
     count = sum(pool.replicas - pool.manual_delete_count for pool in pools)
     keeps_outdated = scope is Scope.WORKERS and describe_on_delete_pools(poll.snapshot)
     machines = f"{'' if keeps_outdated else 'all '}{count} machines"

@@ -17,11 +17,10 @@ def test_scaling_from_three_to_five_leaves_a_worker_commit_waiting(new_lab: NewL
 
     lab.change(CP, {"replicas": 5})
     run = triggered_run(lab)
-    lab.finish(run, 3, "new-run")
+    lab.finish(run)
     wait_for("five control-plane machines", lambda: lab.available(CP, 0) == 5, 300)
     assert (lab.machines(WEB), len(lab.seen.grants)) == (workers, 0)
     assert " submit " in lab.cli("explain")
 
-    assert "capi-rollout submit" in run.message
     lab.finish(lab.submit())
     assert lab.available(WEB, 1) == 1
