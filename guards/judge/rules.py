@@ -14,7 +14,7 @@ from dataclasses import replace
 from functools import wraps
 
 from guards.judge import images, kubeadm, talos_versions, versions
-from guards.judge.bootstrap_manifests import manifests_stay_old
+from guards.judge.bootstrap_manifests import addon_turned_on, manifests_stay_old
 from guards.judge.etcd import etcd_too_old
 from guards.judge.findings import Rule, RuleFinding
 from guards.judge.removed_flags import removed_flag
@@ -78,6 +78,7 @@ COMPARISON_RULES = (
     *GATE_VERSION_RULES,
     ETCD_RULE,
     Rule(manifests_stay_old, precondition_id="talos-config", verify_id="no-effect"),
+    Rule(addon_turned_on, precondition_id="talos-config", verify_id="talos-patch"),
     Rule(talos_versions.talos_version_changed, precondition_id="talos-config", verify_id="talos-version"),
     Rule(kubeadm.provider_too_old, precondition_id="version-skew", verify_id="provider-version"),
 )

@@ -83,7 +83,7 @@ RULES = {
     "max-unavailable": "MachineDeployment: maxUnavailable is 1 after resolving it against replicas",
     "control-plane-size": "control plane: 3 replicas or more",
     "health-check": "a MachineHealthCheck gives a machine the time that bare metal needs to boot",
-    "talos-patch": "every Talos patch is valid and does not remove the machine configuration",
+    "talos-patch": "every Talos patch is valid and keeps the machine configuration; turning on an add-on is a warning",
     "talos-version": "the Kubernetes version, the installer and talosVersion fit Talos' support matrix",
     "version-skew": "a version is vX.Y.Z, and fits the control plane, the name of the OS image and kubeadm's commands",
     "removed-flag": "no Kubernetes component gets a removed flag or feature gate, or a locked gate's other value",

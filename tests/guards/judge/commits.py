@@ -52,7 +52,9 @@ def with_kubeadm(rule: str, level: str, config: dict[str, Any]) -> Commit:
 
 
 CLOUD = "{extraArgs: {cloud-provider: external}}"
-TESTED_ELSEWHERE = {"provider_too_old", "etcd_too_old", "manifests_stay_old", "talos_version_changed"}
+TESTED_ELSEWHERE = {
+    "provider_too_old", "etcd_too_old", "manifests_stay_old", "addon_turned_on", "talos_version_changed",
+}  # fmt: skip
 """The rules that these commits cannot show. The first needs a kubeadm control plane (test_kubeadm.py), and the others
 the machines' earlier configuration (tests/workflows/plan/test_talos_upgrades.py).
 """

@@ -1,8 +1,9 @@
-"""The warning about edits that replace Talos machines, although new machines do not apply them."""
+"""The warnings about edits that new Talos machines do not apply, and about add-ons that they install everywhere."""
 
 from typing import Any
 
 import pytest
+import yaml
 
 from guards.judge.successor import Member
 from tests.guards.judge.pools import found, installer, part, successor, talos
@@ -101,3 +102,108 @@ def test_a_live_control_plane_is_compared_with_its_members() -> None:
     assert "secret" not in finding.text
     assert "talosctl upgrade-k8s" in finding.remedy
     assert found(successor(config=talos(inline(a="2")), members=members[1:]), RULE) == []
+
+
+# Add-ons that are turned on
+
+NO_FLANNEL = document("KubeFlannelCNIConfig", **{"$patch": "delete"})
+FLANNEL = document("KubeFlannelCNIConfig", backendType="vxlan")
+NETWORK = document("KubeNetworkConfig", dnsDomain="cluster.local")
+NO_PROXY = document("KubeProxyConfig", enabled=False)
+OWN_CNI = cluster(network={"cni": {"name": "none"}}, proxy={"disabled": True})
+
+
+def recent(*patches: Any) -> dict:
+    return talos(*patches, contract="v1.14")
+
+
+def operation(verb: str, path: str, **fields: Any) -> dict:
+    return {"op": verb, "path": f"/cluster/{path}", **fields}
+
+
+def whole(*documents: Any) -> dict:
+    return {"generateType": "none", "data": yaml.safe_dump_all(documents)}
+
+
+def remarks(before: dict, after: dict, rule: str = "addon_turned_on", **more: Any) -> list[str]:
+    findings = found(successor(config=after, before_change=successor(config=before), **more), rule)
+    assert all(each.level == "warning" for each in findings)
+    return [each.text for each in findings]
+
+
+TURNED_ON = {
+    "a dropped patch": (talos(OWN_CNI), talos(), "kube-proxy and Flannel"),
+    "another name": (talos(cni(name="none")), talos(cni(name="flannel")), "Flannel"),
+    "a dropped custom CNI": (talos(cni(name="custom")), talos(), "Flannel"),
+    "a switch": (talos(cluster(proxy={"disabled": True})), talos(cluster(proxy={"disabled": False})), "kube-proxy"),
+    "a dropped switch": (talos(OWN_CNI), talos(cni(name="none"), cluster(proxy={"mode": "ipvs"})), "kube-proxy"),
+    "a later patch": (talos(OWN_CNI), talos(OWN_CNI, cluster(proxy={"$patch": "delete"})), "kube-proxy"),
+    "a JSON patch": (talos(OWN_CNI), talos(OWN_CNI, [operation("remove", "network/cni")]), "Flannel"),
+    "configPatches": (talos(configPatches=[operation("add", "proxy/disabled", value=True)]), talos(), "kube-proxy"),
+    "a whole configuration": (whole(OWN_CNI), whole(cni(name="flannel")), "kube-proxy and Flannel"),
+    "a dropped deletion": (recent(NO_FLANNEL), recent(), "Flannel"),
+    "the same beside other settings": (recent(NETWORK, NO_FLANNEL), recent(NETWORK), "Flannel"),
+    "a document after its deletion": (recent(NO_FLANNEL), recent(NO_FLANNEL, FLANNEL), "Flannel"),
+    "a new document": (whole(NETWORK), whole(NETWORK, FLANNEL), "Flannel"),
+    "a dropped document": (recent(NO_PROXY), recent(), "kube-proxy"),
+    "a document's switch": (recent(NO_PROXY), recent(document("KubeProxyConfig", enabled=True)), "kube-proxy"),
+    "a deleted document": (recent(NO_PROXY), recent(document("KubeProxyConfig", **{"$patch": "delete"})), "kube-proxy"),
+    "half a migration": (talos(OWN_CNI), recent(NETWORK, NO_PROXY), "Flannel"),
+    "a talosVersion that generates it": (talos(NETWORK, contract="v1.13"), recent(NETWORK), "Flannel"),
+    "CoreDNS": (talos(cluster(coreDNS={"disabled": True})), talos(), "CoreDNS"),
+}
+
+
+@pytest.mark.parametrize("case", TURNED_ON)
+def test_an_addon_that_is_turned_on_gets_a_warning_and_so_does_the_opposite(case: str) -> None:
+    off, on, names = TURNED_ON[case]
+    (text,) = remarks(off, on)
+    assert f"turns on {names}, which" in text
+    assert remarks(off, on, RULE) == []
+
+    assert remarks(on, off) == []
+    (opposite,) = remarks(on, off, RULE)
+    assert f"{names}, because Talos never updates" in opposite
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        (talos(OWN_CNI), talos(OWN_CNI, installer("v1.12.6"))),
+        (talos(cni(name="none")), talos(cni(name="custom"))),
+        (talos(OWN_CNI), recent(NO_FLANNEL, NO_PROXY)),
+        (talos(OWN_CNI), talos(NETWORK, NO_PROXY, contract="v1.13")),
+        (whole(OWN_CNI), whole(NETWORK, NO_PROXY)),
+        (talos(), recent()),
+    ],
+)
+def test_an_addon_that_stays_on_or_off_in_another_form_gets_no_remark(before: dict, after: dict) -> None:
+    for rule in ("addon_turned_on", RULE):
+        assert remarks(before, after, rule) == remarks(after, before, rule) == []
+
+
+def test_a_placeholder_turns_nothing_on() -> None:
+    variables = talos(cluster(network={"cni": {"name": "${CNI}"}}, proxy={"disabled": "${NO_PROXY}"}))
+    assert remarks(talos(OWN_CNI), variables) == remarks(variables, talos()) == []
+
+
+def test_a_patch_that_cannot_be_read_may_keep_it_off() -> None:
+    (text,) = remarks(talos(OWN_CNI), talos("${PATCH}"))
+    assert "may turn on" in text
+
+
+def test_workers_install_no_addon() -> None:
+    assert remarks(talos(OWN_CNI), talos(), control_plane=False) == []
+
+
+def test_another_server_class_can_lack_the_patch() -> None:
+    before = successor(config=talos(), server_class=part("ServerClass", talos(OWN_CNI)))
+    for server_class, count in ((part("ServerClass", {}), 1), (before.server_class, 0), (None, 0)):
+        after = successor(config=talos(), server_class=server_class, before_change=before)
+        assert len(found(after, "addon_turned_on")) == count
+
+
+def test_a_live_control_plane_turns_on_what_a_member_has_off() -> None:
+    members = tuple(Member("v1.12.6", part("TalosConfig", each)) for each in (talos(OWN_CNI), talos()))
+    assert len(found(successor(config=talos(), members=members), "addon_turned_on")) == 1
+    assert found(successor(config=talos(), members=members[1:]), "addon_turned_on") == []

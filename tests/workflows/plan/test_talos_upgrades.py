@@ -227,3 +227,18 @@ def test_plan_of_a_commit_warns_of_an_edit_to_kube_proxy_at_its_patch(lab: Live,
     line = int(warning.what.split()[0].rpartition(":")[2])
     assert (warning.level, "talosctl upgrade-k8s" in warning.what) == ("warning", True)
     assert "ipvs" in (tmp_path / "cp.yaml").read_text().splitlines()[line - 1]
+
+
+def test_plan_of_a_commit_that_drops_the_patch_for_another_cni_warns_of_flannel(lab: Live, tmp_path: Path) -> None:
+    plain, patched = talos_spec(lab.pool("cp"), OLD), talos_spec(lab.pool("cp"), OLD)
+    patched["strategicPatches"].append("cluster: {network: {cni: {name: none}}}")
+    analysis(lab, tmp_path, patched)
+    committed(tmp_path)
+    manifest = yaml.safe_load((tmp_path / "cp.yaml").read_text())
+    manifest["spec"]["controlPlaneConfig"]["controlplane"] = plain
+    commits = analyze_git_range(str(written(tmp_path, {"cp.yaml": yaml.safe_dump(manifest)})), "HEAD")
+
+    live = replace(reader(lab), mode=DetectedMode(is_enforcing=True))
+    asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references")
+    for insights in (commits.notices, build_live_plan(preview_run(live, asked, commits)).insights):
+        assert [(each.rule, each.level) for each in insights if "Flannel" in each.what] == [("talos-patch", "warning")]
