@@ -155,6 +155,7 @@ def with_history(run_state: RunState, lease_state: LeaseState) -> RunState:
         run_state,
         replacement_durations={**_typical_durations(lease_state), **run_state.replacement_durations},
         last_copy_names=run_state.last_copy_names.union(lease_state.last_copy_names),
+        lacks_last_copies=lease_state.lacks_last_copies,
     )
 
 

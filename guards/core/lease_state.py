@@ -161,6 +161,8 @@ class LeaseState:
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
     last_copy_names: frozenset[str] = frozenset()
     """A copy of `RunState.last_copy_names`, which must survive if an operator discards `run_state`."""
+    lacks_last_copies: bool = field(default=False, compare=False)
+    """Whether nothing has recorded them yet, because the Lease is missing or new. An empty list then proves nothing."""
 
 
 def has_run_ended(lease_state: LeaseState, run: str) -> bool:

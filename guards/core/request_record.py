@@ -26,7 +26,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from guards.core.model import Pool, Snapshot
-from guards.parameters import Scope
+from guards.parameters import SCOPES, Scope
 from guards.shared.stored import stored_as
 
 # The notification topics that concern one request, alone or as a topic's first word. A new request clears them.
@@ -131,9 +131,15 @@ class Stop:
 
     scopes: tuple[Scope, ...] = ()
     ended_pool_uids: tuple[str, ...] = ()  # the pools in those scopes that a person's run has named since
+    is_for_lost_lease: Annotated[bool, stored_as("lost_lease")] = False  # it stands for what a lost Lease may have held
 
     def holds(self, pool: Pool) -> bool:
         return pool.scope in self.scopes and pool.uid not in self.ended_pool_uids
+
+    @property
+    def is_lease_lost(self) -> bool:
+        """Whether the Lease was lost, and no person has asked for a rollout since. Nothing may then start by itself."""
+        return self.is_for_lost_lease and set(self.scopes) == set(SCOPES) and not self.ended_pool_uids
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -36,6 +36,7 @@ _PROBE = {
     "workloads": {"readAt": _ANY_TIME},
     "failures": {},
     "goAheads": [],
+    "hadLease": True,
 }
 """The status that the probe writes. An outdated CRD rejects it. The policy quotes its clock because of the expiry."""
 _POLICY_TIME = re.compile(re.escape(GATE_CLOCK_PREFIX) + r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)")

@@ -6,6 +6,7 @@ repeats an earlier request, and is *declined*. `guards.core.requests` and `guard
 does the I/O.
 """
 
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
@@ -28,9 +29,9 @@ from guards.core.stops.beginning import (
     with_deleted_run,
     with_stop,
     with_stopped_run,
-    with_terminated_run_ahead,
     with_vanished_run,
 )
+from guards.core.stops.lost_lease import with_loss_found_by
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Result, collect_remedies
 from guards.core.wording.remedies.other_runs import findings_with_start
@@ -43,16 +44,16 @@ from guards.kube.argo.backstop import (
     read_submission,
 )
 from guards.kube.argo.nodes import count_attempts
-from guards.kube.argo.queued_runs import find_last_termination
+from guards.kube.argo.queued_runs import find_early_termination
 from guards.kube.argo.run_result import derive_run_result
 from guards.kube.argo.run_status import stops_after_machine
 from guards.kube.argo.shutdowns import is_retried, is_shut_down, read_end_of_wait, read_sequence_start, read_stop_time
 from guards.kube.argo.starts import read_start_facts
-from guards.kube.errors import Forbidden, KubeError, NotFound
+from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound
 from guards.kube.fields import creation_time, get_annotation, get_str, get_time
 from guards.kube.lease.holder import FINISHED_PHASES, read_holder
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.lease.requests import RecordUpdate, read_request_record, update_request_record
+from guards.kube.lease.requests import RecordUpdate, mark_request_record, read_request_record, update_request_record
 from guards.kube.migrations.stops import was_stopped_without_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import SCOPES, AutomaticRuns, Parameters
@@ -80,19 +81,17 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
     backstop_created_at = None
     if submission.origin is Origin.TRIGGER:
         backstop_created_at = read_backstop_creation_time(cluster, parameters.workflow_namespace)
-    terminated_at = (
-        find_last_termination(cluster, parameters) if read_end_of_wait(workflow, _server_time(clock)) else None
-    )
     result = None
 
     def decide(record: RequestRecord) -> RequestRecord:
         nonlocal result
         now = _server_time(clock)
-        record = with_missed_ending(cluster, parameters, record, last_run, read_end_of_wait(workflow, now))
+        waited_until = read_end_of_wait(workflow, now)
+        record = with_loss_found_by(record, submission, now, has_waited=bool(waited_until or submitter_created_at))
+        record = with_missed_ending(cluster, parameters, record, last_run, waited_until)
         if is_retried(workflow, record):
             result = refuse_retried_run(poll)
             return record
-        record = with_terminated_run_ahead(record, submission, terminated_at)
         result = decline_unrequested_run(poll, record, submission, last_run, backstop_created_at)
         result = result or refuse_run_from_before_stop(poll, record, submission, submitter_created_at)
         record = with_corrected_stop_time(record, now)
@@ -103,6 +102,8 @@ def admit_run(cluster: ManagementCluster, clock: Clock, poll: Poll, last_run: La
         return record_admitted_run(poll, record, submission)
 
     update_request_record(cluster, parameters, decide)
+    with suppress(Invalid):  # the CRD is outdated, which the test of the gate reports with its remedy
+        mark_request_record(cluster, parameters)
     return result
 
 
@@ -130,6 +131,18 @@ def with_missed_ending(
     Argo skips that step if the Workflow is terminated or deleted, or exceeds the size limit. `waited_until` is when
     the caller got the mutex, if it is a run that has waited for that.
     """
+    record = _with_ending_of_request(cluster, parameters, record, last_run, waited_until)
+    terminated_at = find_early_termination(cluster, parameters, after=record.stopped_at)
+    return with_stop(record, terminated_at) if terminated_at else record
+
+
+def _with_ending_of_request(
+    cluster: ManagementCluster,
+    parameters: Parameters,
+    record: RequestRecord,
+    last_run: LastRun | None,
+    waited_until: datetime | None,
+) -> RequestRecord:
     if last_run and not (record.cluster_uid or record.stopped_at):
         workflow = _find_workflow(cluster, parameters, last_run.workflow_name, last_run.run_uid)
         return with_stop(record, last_run.recorded_at) if was_stopped_without_record(last_run, workflow) else record

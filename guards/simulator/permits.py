@@ -14,6 +14,7 @@ from guards.simulator.wire.objects import copy_json
 STATUS_FIELDS = {
     "run", "message", "permits", "overrides", "overrideHistory", "probe", "currentSets", "replacements", "roster",
     "clusterUID", "currentSetsExpireAt", "passed", "workloads", "rebuilt", "failures", "released", "goAheads",
+    "hadLease",
 }  # fmt: skip
 """The fields that the CRD declares in the RolloutPermit's status."""
 

@@ -37,6 +37,7 @@ from guards.kube.lease.holder import FINISHED_PHASES
 from guards.kube.lease.requests import add_last_copies, update_request_record
 from guards.parameters import Parameters, Scope
 from guards.runner.gatekeeper import gate_inactive_reason
+from guards.runner.last_copies import keep_last_copies
 from guards.runner.poller import Poller
 from guards.runner.requests import admit_run, with_start_advice
 from guards.shared.argo.hooks import CALL_PARAMETER
@@ -114,6 +115,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
 
 def _record_request(environment: Environment, poller: Poller, poll: Poll, lease_state: LeaseState) -> Result | None:
     """Record the run's request in the Lease. Return a result that ends the run if nobody has asked for it."""
+    poller.call_with_retries(lambda: keep_last_copies(environment.cluster, poll, lease_state))
     admit = partial(admit_run, environment.cluster, environment.clock, poll, lease_state.last_run)
     return poller.call_with_retries(admit)
 

@@ -34,8 +34,10 @@ from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.starts import read_start_facts
 from guards.kube.errors import Forbidden, KubeError, Malformed, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_str, get_time
-from guards.kube.lease.annotations import parse_lease_state, parse_request_record
+from guards.kube.lease.annotations import parse_lease_state
 from guards.kube.lease.bodies import LEASE_DURATION
+from guards.kube.lease.lock import UnreadableLease
+from guards.kube.lease.requests import read_request_record
 from guards.kube.ports import ManagementCluster
 from guards.kube.rate_limit import INTERACTIVE_RATE, RateLimiter
 from guards.parameters import USER_PARAMETER_SPECS, AutomaticRuns, Parameters
@@ -230,15 +232,15 @@ class SituationReader:
         name = lease_name(self.parameters.cluster_name)
         self._request_record = RequestRecord()
         try:
+            self._request_record = read_request_record(self.cluster, self.parameters)
             lease = self.cluster.get(LEASE, self.parameters.cluster_namespace, name)
-            self._request_record = parse_request_record(lease)
             identity = get_str(lease, "spec", "holderIdentity")
             lease_state = parse_lease_state(lease)
             holder = LeaseHolder(identity, get_time(lease, "spec", "renewTime")) if identity else None
         except NotFound:
-            lease_state = LeaseState()
+            lease_state = LeaseState(lacks_last_copies=True)
             holder = None
-        except (Forbidden, Malformed) as error:
+        except (Forbidden, Malformed, UnreadableLease) as error:
             self._read_errors[LEASE.name] = f"Lease {name}: {error}"
             return LeaseState(), None
         self._read_errors.pop(LEASE.name, None)

@@ -9,6 +9,7 @@ If no run has begun, as after a plain `stop`, a new run is started with the anno
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import timedelta
 
 from guards.core.gate.machines.accounting import active_overrides, outstanding_permits
@@ -25,7 +26,7 @@ from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.errors import KubeError, NotFound
 from guards.kube.fields import get_dict, get_label, get_list
 from guards.kube.lease.lock import UnreadableLease
-from guards.kube.lease.requests import update_request_record
+from guards.kube.lease.requests import mark_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import CONTRACT, Scope
 from guards.shared.messages.text import printable
@@ -102,6 +103,8 @@ def _record_stop(cluster: ManagementCluster, clock: Clock, situation: Situation)
             f"{risk}.",
             "To rule that out, repeat this command as a user who may update that Lease.",
         ]
+    with suppress(KubeError):  # a person need not have that right; the next run or pass of the backstop does it
+        mark_request_record(cluster, situation.poll.parameters)
     if situation.active_run:
         return True, []
     return True, ["The stop is recorded, so that neither a repeated event nor the backstop starts a run."]

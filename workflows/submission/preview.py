@@ -143,6 +143,8 @@ def _describe_effect_on_stop(poll: Poll, record: RequestRecord) -> list[str]:
     if not has_lasting_effect(poll, record):
         return []
     stop = f"the stop{format_stop_time(record, 'of')}"
+    if record.stop.is_for_lost_lease:
+        stop = "the stop that stands for the lost Lease"
     if parameters.kind is RunKind.REPLACE:
         return [f"This run keeps {stop}."]
     if parameters.kind in (RunKind.REPAIR, RunKind.RETRY):

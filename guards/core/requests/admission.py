@@ -56,7 +56,7 @@ from guards.core.requests.workers import (
 from guards.core.rollout.rules.outlook import has_work_left, scopes_with_work
 from guards.core.stops.beginning import with_stopped_run
 from guards.core.stops.pools import is_all_work_stopped
-from guards.core.stops.runs import why_stop_refuses_person, why_stop_refuses_trigger
+from guards.core.stops.runs import why_stop_refuses_run, why_stop_refuses_trigger
 from guards.core.verdict import Decision, Finding, Result
 from guards.core.wording import commands
 from guards.exits import Exit
@@ -164,8 +164,8 @@ def _why_possibly_repeated(poll: Poll, control_plane: Pool, record: RequestRecor
 def refuse_run_from_before_stop(
     poll: Poll, record: RequestRecord, run: Submission, submitter_created_at: datetime | None
 ) -> Result | None:
-    """Return the result of a person's run that a stop refuses, or None."""
-    why = why_stop_refuses_person(record, run, submitter_created_at)
+    """Return the result of a run that a stop refuses, or None."""
+    why = why_stop_refuses_run(record, run, submitter_created_at)
     return _refused_result(poll, "stopped", why) if why else None
 
 

@@ -118,6 +118,8 @@ def arguments_of_next_run(
         return None  # the other settings at most make up for missed triggers, see `lost_events`
     if record.cluster_uid not in ("", snapshot.cluster.uid) or snapshot.backup_restore_evidence:
         return None  # the record is not this Cluster's, or comes from a backup and may lack a later stop
+    if record.stop.is_lease_lost:
+        return None
     if record.pending_run_name:
         return None  # the backstop's last run ended before its preflight, so a person may have terminated it
     return _arguments_for_a_request(poll, record, lease_state, starts) or _rotation_arguments(poll, record, lease_state)

@@ -29,7 +29,7 @@ def name_of_health_check_run(poll: Poll, record: RequestRecord, lease_state: Lea
 
     The name follows from the failure and the date. So a run that has failed or was ended is not repeated on that day.
     """
-    if starts is BackstopStarts.NOTHING or not due_machines(poll.snapshot):
+    if starts is BackstopStarts.NOTHING or record.stop.is_lease_lost or not due_machines(poll.snapshot):
         return ""
     snapshot = poll.snapshot
     any_name = health_check_run_name(snapshot.cluster.name, fingerprint())

@@ -78,6 +78,8 @@ def decide_missed_run(
     """Decide whether the backstop starts this generation's triggered run. `next_start` asks this too."""
     if generation.is_recorded_in(record):
         return StartDecision(RunNeed.NOTHING, "needs no further run")
+    if record.stop.is_lease_lost:
+        return StartDecision(RunNeed.NOTHING, "waits for a person, because its Cluster's Lease was lost")
     changed_at = _change_before_baseline(generation, record, backstop_created_at)
     if changed_at and run is not TriggeredRun.UNFINISHED:
         return StartDecision(RunNeed.NOTHING, "is older than the backstop or the gate, so it starts no run", changed_at)

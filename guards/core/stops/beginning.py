@@ -11,7 +11,6 @@ from guards.core.request_record import (
     Ending,
     RequestRecord,
     Stop,
-    Submission,
     is_request_of_run,
     with_generation,
 )
@@ -28,7 +27,8 @@ def predates_stop(record: RequestRecord, created_at: datetime) -> bool:
 def with_stop(record: RequestRecord, at: datetime) -> RequestRecord:
     """Record that a person has stopped the rollout at this time."""
     at = at.replace(microsecond=0)  # the timestamps with which it is compared have whole seconds
-    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=Stop(scopes=SCOPES))
+    stop = Stop(scopes=SCOPES, is_for_lost_lease=record.stop.is_lease_lost)
+    return replace(record, run_ending=Ending.STOPPED, stopped_at=at, stop=stop)
 
 
 def with_commanded_stop(record: RequestRecord, snapshot: Snapshot, at: datetime) -> RequestRecord:
@@ -60,13 +60,6 @@ def with_vanished_run(
     is a run that has waited for the mutex, `waited_until` dates the stop, so that this run does not end it.
     """
     return with_stopped_run(record, run, max(last_held_at, waited_until or last_held_at))
-
-
-def with_terminated_run_ahead(record: RequestRecord, run: Submission, terminated_at: datetime | None) -> RequestRecord:
-    """Record that another run was terminated while `run` waited behind it. That one may have had no pod to do so."""
-    if terminated_at and terminated_at >= run.created_at and not predates_stop(record, terminated_at):
-        return with_stop(record, terminated_at)
-    return record
 
 
 def with_corrected_stop_time(record: RequestRecord, now: datetime) -> RequestRecord:

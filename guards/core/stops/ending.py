@@ -1,7 +1,7 @@
 """Decide which run ends a stop, and for which pools. Nothing else ends one: no commit, no revert and no time.
 
 The run must be a person's ordinary one, and pass preflight. Preflight has already refused it if it was asked for before
-the stop (`runs`). The stop is stored only in the Lease, so deleting that loses it without any decision here.
+the stop (`runs`).
 """
 
 from dataclasses import replace
@@ -50,7 +50,8 @@ def without_stop_of_run(poll: Poll, record: RequestRecord) -> RequestRecord:
 def without_stop(record: RequestRecord, scope: Scope) -> RequestRecord:
     """End the stop of the pools in `scope`."""
     kept = tuple(stopped for stopped in record.stop.scopes if scope not in (Scope.ALL, stopped))
-    return replace(record, stop=Stop(kept, record.stop.ended_pool_uids if Scope.WORKERS in kept else ()))
+    ended_pool_uids = record.stop.ended_pool_uids if Scope.WORKERS in kept else ()
+    return replace(record, stop=replace(record.stop, scopes=kept, ended_pool_uids=ended_pool_uids) if kept else Stop())
 
 
 def without_stop_of(record: RequestRecord, pool: Pool) -> RequestRecord:

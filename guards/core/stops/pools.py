@@ -11,6 +11,7 @@ from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
+from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
@@ -54,6 +55,8 @@ def describe_stop(poll: Poll, record: RequestRecord) -> str:
     if not held:
         return ""
     text = f"the rollout of {join_truncated(held)} was stopped{format_stop_time(record)}"
+    if record.stop.is_for_lost_lease:
+        text = f"{LOSS_TEXT}, so the rollout of {join_truncated(held)} counts as stopped"
     waiting = [str(pool) for pool in _other_pools_with_work(poll, record)]
     if waiting and is_all_work_stopped(poll, record):
         text += f"; {join_truncated(waiting)} must wait for the control plane"

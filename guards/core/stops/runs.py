@@ -8,10 +8,13 @@ from datetime import datetime
 
 from guards.core.model import Pool
 from guards.core.poll import Poll
-from guards.core.request_record import RequestRecord, Stop, Submission, request_of_run
+from guards.core.request_record import Origin, RequestRecord, Stop, Submission, request_of_run
 from guards.core.stops.beginning import predates_stop
+from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.stops.pools import describe_stop, is_all_work_stopped
 from guards.parameters import Parameters
+
+_NO_AUTOMATIC_RUN = f"{LOSS_TEXT}, so no run starts by itself"
 
 
 def submitter_predates_stop(record: RequestRecord, submitter_created_at: datetime | None) -> bool:
@@ -22,14 +25,15 @@ def submitter_predates_stop(record: RequestRecord, submitter_created_at: datetim
     return bool(record.stop.scopes and submitter_created_at and predates_stop(record, submitter_created_at))
 
 
-def why_stop_refuses_person(record: RequestRecord, run: Submission, submitter_created_at: datetime | None) -> str:
-    """Return why a stop refuses a person's run, even if that is a repair or has nothing to do, or ""."""
-    if run.origin.is_automatic:
-        return ""
+def why_stop_refuses_run(record: RequestRecord, run: Submission, submitter_created_at: datetime | None) -> str:
+    """Return why a stop refuses a run of any kind, even if that has nothing to do, or ""."""
+    if run.origin.is_automatic:  # a triggered run with nothing to do may still record its generation
+        return _NO_AUTOMATIC_RUN if record.stop.is_lease_lost and run.origin is not Origin.TRIGGER else ""
+    event = f"{LOSS_TEXT}, which was noticed" if record.stop.is_lease_lost else "the rollout was stopped"
     if predates_stop(record, run.created_at):
-        return "the rollout was stopped after this run had been submitted"
+        return f"{event} after this run had been submitted"
     if submitter_predates_stop(record, submitter_created_at):
-        return "the rollout was stopped after the Workflow or command that has submitted this run had been started"
+        return f"{event} after the Workflow or command that has submitted this run had been started"
     return ""
 
 
@@ -37,6 +41,8 @@ def why_stop_refuses_trigger(poll: Poll, record: RequestRecord, run: Submission,
     """Return why a stop refuses a triggered run that could change machines, or ""."""
     if is_all_work_stopped(poll, record):
         return describe_stop(poll, record)
+    if record.stop.is_lease_lost:
+        return _NO_AUTOMATIC_RUN
     changed_at, stopped_at = control_plane.spec_changed_at, record.stopped_at
     if predates_stop(record, run.created_at) or (changed_at and stopped_at and changed_at < stopped_at):
         return f"the rollout was stopped after {control_plane} had changed, so it stays held"

@@ -50,13 +50,22 @@ def read_stop_time(workflow: Object, *, default: datetime) -> datetime | None:
     return max(times, default=None)
 
 
-def read_termination_time(workflow: Object) -> datetime | None:
-    """Return when a person ended a run that had got the mutex. Taking one out of the queue is no stop."""
+def read_early_termination_time(workflow: Object) -> datetime | None:
+    """Return when a person ended a run that had not passed preflight. Taking one out of the queue is no stop."""
     ended_at = get_time(workflow, "status", "finishedAt")
-    if ended_at is None or not is_shut_down(workflow):
+    if ended_at is None or not is_shut_down(workflow) or was_removed_from_queue(workflow):
         return None
-    has_begun = any(iter_template_nodes(nodes_by_id(workflow), "preflight", "Pod"))
-    return (field_changed_at(workflow, "spec", "shutdown") or ended_at) if has_begun else None
+    return None if _has_passed_preflight(workflow) else field_changed_at(workflow, "spec", "shutdown") or ended_at
+
+
+def read_admission_time(workflow: Object) -> datetime | None:
+    """Return when a run was started that has passed preflight."""
+    return read_start_time(workflow) if _has_passed_preflight(workflow) else None
+
+
+def _has_passed_preflight(workflow: Object) -> bool:
+    pods = iter_template_nodes(nodes_by_id(workflow), "preflight", "Pod")
+    return any(get_str(pod, "phase") == "Succeeded" for pod in pods)
 
 
 def read_sequence_start(workflow: Object) -> datetime | None:
@@ -99,6 +108,8 @@ def takes_no_machine(workflow: Object, record: RequestRecord) -> bool:
     """Return whether the run may at most finish the current machine, even if Argo has not been told to end it."""
     if stops_after_machine(workflow) or is_retried(workflow, record) or _has_outlived_its_preflight(workflow):
         return True
+    if record.stop.is_lease_lost and not is_request_of_run(record, get_str(workflow, "metadata", "uid")):
+        return True  # the Lease was lost after its preflight
     return record.stopped_at is not None and predates_stop(record, creation_time(workflow))
 
 

@@ -67,6 +67,8 @@ def parse_lease_state(lease: Object) -> LeaseState:
         run_state=_parse_run_state(lease, progress),
         durations_by_pool=_load_durations(lease),
         last_copy_names=frozenset(load_annotation(lease, LAST_COPIES_KEY, list[str]) or ()),
+        # A run stores its outcome together with the last copies, and omits those if there are none.
+        lacks_last_copies=all(get_annotation(lease, key) is None for key in (LAST_COPIES_KEY, OUTCOME_KEY)),
     )
 
 
@@ -203,7 +205,7 @@ def _annotation_error(lease: Object, key: str, problem: str) -> Malformed:
     if key == PROGRESS_KEY:
         advice = f"it holds a run's progress and can be removed: {remove}"
     elif key == REQUEST_KEY:
-        advice = f"it holds the last request and can be removed, which forgets a stop: {remove}"
+        advice = f"it holds the last request and can be removed, which counts as a stop: {remove}"
     elif key == OUTCOME_KEY:
         advice = f"it holds the last run's outcome: {restore}"
     elif key == LAST_COPIES_KEY:

@@ -10,6 +10,7 @@ A run consists of several pods. Each pod that needs the lock calls `acquire`, an
 store state. `confirm_unchanged` rereads the Lease before an action, and `release` frees it at the end of the run.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.lease_state import LastRun, LeaseState
@@ -22,6 +23,7 @@ from guards.kube.lease import bodies
 from guards.kube.lease.annotations import parse_lease_state, parse_request_record
 from guards.kube.lease.bodies import LEASE_DURATION
 from guards.kube.lease.holder import HolderIdentity, read_holder, still_held_reason
+from guards.kube.lease.mark import has_request_record, record_in_place_of_none
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -51,6 +53,7 @@ class LeaseLock:
     def __init__(self, cluster: ManagementCluster, clock: Clock, parameters: Parameters) -> None:
         self._cluster = cluster
         self._clock = clock
+        self._parameters = parameters
         self._namespace = parameters.cluster_namespace
         self._name = lease_name(parameters.cluster_name)
         self.holder_identity = HolderIdentity(
@@ -60,6 +63,7 @@ class LeaseLock:
         self._lease: Object | None = None  # the stored object, while this run holds it
         self._lease_state = LeaseState()
         self._request_record: RequestRecord | None = None  # parsed on demand
+        self._missing_record = RequestRecord()  # what stands for it if the Lease was acquired without one
         self.previous_state = LeaseState()
         """The state that other runs had stored when this one last tried to take the Lease, even if it could not."""
         self.renewed_at: datetime | None = None
@@ -82,7 +86,8 @@ class LeaseLock:
         If `stop` has changed it since, the next `write` or `confirm_unchanged` reads it again.
         """
         if self._request_record is None:
-            self._request_record = parse_request_record(self._lease) if self._lease else RequestRecord()
+            lease = self._lease or {}
+            self._request_record = parse_request_record(lease) if has_request_record(lease) else self._missing_record
         return self._request_record
 
     def acquire(self, *, first_pod: bool) -> str | None:
@@ -97,6 +102,8 @@ class LeaseLock:
             return self.lost_reason  # None if the Lease is already held
 
         lease = self._read()
+        if first_pod and not has_request_record(lease or {}):
+            self._missing_record = record_in_place_of_none(self._cluster, self._parameters)
         try:
             if lease is None and first_pod:
                 body = bodies.for_creation(self._namespace, self._name, self.holder_identity, self._clock)
@@ -206,7 +213,7 @@ class LeaseLock:
         """
         lease = self._read()
         if lease is None:
-            return LeaseState(), None
+            return LeaseState(lacks_last_copies=True), None
         holder = read_holder(lease)
         has_other_holder = bool(holder) and not self._is_holder_of(lease)
         try:
@@ -260,9 +267,9 @@ def _was_recreated(lease: Object, run: HolderIdentity) -> bool:
     """Return whether somebody has replaced the Lease with a blank one since the run's first pod.
 
     Every run leaves a holder or stored state. The only valid Lease with neither is the one that this run's preflight
-    has created to record its request.
+    has created to record its request and the last copies.
     """
-    if read_holder(lease) or parse_lease_state(lease) != LeaseState():
+    if read_holder(lease) or replace(parse_lease_state(lease), last_copy_names=frozenset()) != LeaseState():
         return False
     if get_str(lease, "spec", "renewTime"):  # preflight does not set it
         return True

@@ -12,11 +12,13 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from guards.core.request_record import RequestRecord
+from guards.core.stops.lost_lease import LOST_RECORD
 from guards.kube.access import LEASE
 from guards.kube.errors import Conflict, Malformed, NotFound
 from guards.kube.fields import get_dict
 from guards.kube.lease.annotations import LAST_COPIES_KEY, load_annotation, parse_request_record, request_annotation
 from guards.kube.lease.lock import UnreadableLease
+from guards.kube.lease.mark import has_request_record, record_in_place_of_none, write_mark
 from guards.kube.ports import ManagementCluster, Object
 from guards.parameters import Parameters
 from guards.shared.naming import lease_name
@@ -27,22 +29,27 @@ RecordUpdate = Callable[[RequestRecord], RequestRecord]
 
 
 def read_request_record(cluster: ManagementCluster, parameters: Parameters) -> RequestRecord:
-    """Return the record, which is empty if there is none. Raises KubeError and `UnreadableLease`."""
-    return _parse_record(_stored_or_new_lease(cluster, parameters))
+    """Return the record, or what stands for a missing one (`mark`). Raises KubeError and `UnreadableLease`."""
+    return _read_lease_and_record(cluster, parameters)[1]
 
 
 def update_request_record(cluster: ManagementCluster, parameters: Parameters, change: RecordUpdate) -> RequestRecord:
     """Apply `change` to the stored record, and return the result. If the write conflicts, reread and try again."""
 
     def update() -> RequestRecord:
-        lease = _stored_or_new_lease(cluster, parameters)
-        old_record = _parse_record(lease)
+        lease, old_record = _read_lease_and_record(cluster, parameters)
         new_record = change(old_record)
         if new_record != old_record:
             _annotate(cluster, parameters, lease, request_annotation(new_record))
         return new_record
 
     return _retry_conflicts(update)
+
+
+def mark_request_record(cluster: ManagementCluster, parameters: Parameters) -> None:
+    """Note in the RolloutPermit that the Lease has a record, if it has."""
+    if parameters.enforce and has_request_record(_stored_or_new_lease(cluster, parameters)):
+        _retry_conflicts(lambda: write_mark(cluster, parameters))
 
 
 def add_last_copies(cluster: ManagementCluster, parameters: Parameters, names: frozenset[str]) -> None:
@@ -103,6 +110,17 @@ def _stored_or_new_lease(cluster: ManagementCluster, parameters: Parameters) -> 
             "metadata": {"name": name, "namespace": namespace},
             "spec": {"holderIdentity": ""},
         }
+
+
+def _read_lease_and_record(cluster: ManagementCluster, parameters: Parameters) -> tuple[Object, RequestRecord]:
+    lease = _stored_or_new_lease(cluster, parameters)
+    record = _parse_record(lease)
+    if not has_request_record(lease):
+        record = record_in_place_of_none(cluster, parameters)
+    if record == LOST_RECORD:  # another pod may have written the first record and the mark between the two reads
+        lease = _stored_or_new_lease(cluster, parameters)
+        record = _parse_record(lease) if has_request_record(lease) else record
+    return lease, record
 
 
 def _parse_record(lease: Object) -> RequestRecord:

@@ -22,6 +22,7 @@ from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import choose_run, record_backstop_pass
 from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_delivery
 from guards.core.rollout.advance import build_first_poll
+from guards.core.stops.lost_lease import with_dated_loss
 from guards.core.verdict import Finding
 from guards.core.wording.backstop import notices
 from guards.core.wording.backstop.health_checks import held_machines_notice
@@ -42,11 +43,13 @@ from guards.kube.capi.health_checks import ParsedHealthCheck
 from guards.kube.capi.observe import Observer
 from guards.kube.errors import Conflict, KubeError, NotFound
 from guards.kube.lease.lock import LeaseLock, UnreadableLease
-from guards.kube.lease.requests import read_request_record, update_request_record
+from guards.kube.lease.mark import is_marked
+from guards.kube.lease.requests import mark_request_record, read_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import KNOBS, Parameters
 from guards.runner.backstop.health_checks import start_health_check_run, store_observations
 from guards.runner.backstop.reports import BackstopReport, error_report
+from guards.runner.last_copies import keep_last_copies
 from guards.runner.notifier import Receiver
 from guards.runner.requests import with_missed_ending
 from guards.shared.messages import sentences
@@ -136,7 +139,8 @@ class ClusterPass:
             yield BackstopReport("is being created or deleted")
             return
 
-        record = with_missed_ending(self.api, parameters, stored_record, lease_state.last_run)
+        record = with_dated_loss(stored_record, snapshot.server_time)
+        record = with_missed_ending(self.api, parameters, record, lease_state.last_run)
         poll = build_first_poll(snapshot, lease_state, parameters, record.stop)
         has_unfinished_request = record.request is not None and record.run_ending is None
         started = ""
@@ -145,6 +149,7 @@ class ClusterPass:
             self._store_baseline(parameters, stored_record, snapshot)
             yield self._notify_if_stalled(poll, record, runs, lease_state)
         else:
+            keep_last_copies(self.api, poll, lease_state)
             record = record_backstop_pass(poll, with_baseline(record, snapshot, self.backstop_created_at))
             # The backstop does not take the Lease, so a run or a stop may have changed the record since it was read.
             if not self._replace_record(parameters, stored_record, record):
@@ -156,6 +161,8 @@ class ClusterPass:
                 yield self._start_or_notify(poll, record, lease_state, may_start=may_start)
 
         yield from self._remind(poll, record, has_run=bool(runs or started))
+        if snapshot.gate and not is_marked(snapshot.gate.raw_object):
+            mark_request_record(self.api, parameters)
 
     def _remind(self, poll: Poll, record: RequestRecord, *, has_run: bool) -> Iterator[BackstopReport]:
         """Announce what needs a person whether or not a rollout waits."""

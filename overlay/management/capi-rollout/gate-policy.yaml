@@ -258,6 +258,8 @@ spec:
         // The other fields hold machines, or decide what a run permits. The last two say what the backstop has seen.
         && (old.map(key, key) + new.map(key, key)).all(key,
           key in ['overrides', 'permits', 'overrideHistory', 'released', 'rebuilt']
+          // The mark of the Lease may be set, which only holds runs.
+          || key == 'hadLease' && new.?hadLease.orValue(false)
           || key in old && key in new && old[key] == new[key])))
     message: the backstop may only remove overrides, revoke permits and note what it has seen
     reason: Invalid

@@ -16,10 +16,10 @@ def grants_something(body):
 
 
 @pytest.mark.thorough
-def test_preflight_does_not_write_the_rollout_permit():
+def test_preflight_writes_only_the_mark_of_the_lease_to_the_rollout_permit():
     cluster = Cluster("cp", "w")
     assert Run(cluster).step("preflight").decision == "roll"
-    assert permit_edits.status(cluster) == {}
+    assert permit_edits.status(cluster) == {"hadLease": True}
 
 
 @pytest.mark.thorough

@@ -350,7 +350,7 @@ def test_the_named_machine_gets_no_permit_until_the_other_is_recorded():
     until = world.cluster.seconds + 480
 
     def around_write(body, send):
-        if world.cluster.seconds < until and RECORD in (body["metadata"].get("annotations") or {}):
+        if world.cluster.seconds < until and "a-2" in (body["metadata"].get("annotations") or {}).get(RECORD, ""):
             raise Unreachable("etcdserver: request timed out")
         return send()
 

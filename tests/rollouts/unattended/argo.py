@@ -214,6 +214,8 @@ class Workflow(WatchedRun):
 
         if has_report and self.started_at is not None and self.cluster.can_pull:
             self._spawn(report)
+        elif ending == "terminate" and self.cluster.active not in (None, self):
+            self.publish("Succeeded")  # as Argo ends a Workflow that waits for the mutex
         else:
             self.publish(phase)
 

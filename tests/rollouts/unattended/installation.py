@@ -53,8 +53,9 @@ class Installation(Argo):
         automatic_runs = (starts or "trigger") if has_trigger else "none"
         settings = SETTINGS | {"controlPlaneProvider": provider, "automaticRuns": automatic_runs} | settings
         super().__init__(
-            settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true"
-        )
+            settings, provider=provider, seed=seed, workers=workers or {"w": 2}, enforce=settings["enforce"] == "true",
+            has_lease=False,
+        )  # fmt: skip
         self.referee = RotationJudge(self)
         if starts:
             self.add_cron_workflow()
@@ -336,7 +337,20 @@ class Installation(Argo):
         if lease := self.find("Lease", LEASE):
             lease.annotations.pop("capi-rollout/request", None)
             self.touch(lease)
+        self.remove_mark()
         self.referee.forgot()
+
+    def remove_mark(self) -> None:
+        """Leave the RolloutPermit as a release that did not mark the Lease would have."""
+        if permit := self.find("RolloutPermit", naming.permit_name("homelab")):
+            permit.body.get("status", {}).pop("hadLease", None)
+            self.touch(permit)
+
+    def lose_lease(self) -> None:
+        self.note("the Lease is deleted")
+        if lease := self.find("Lease", LEASE):
+            self.remove(lease)
+        self.referee.lost_lease()
 
     def store_stop_as(self, stop: dict | None) -> None:
         """Replace the JSON of the recorded stop, as with that of another format."""

@@ -4,7 +4,7 @@
 2. A commit that does not boot costs one machine.
 3. Whatever needs a person is announced within an hour, with a command, or the ping stops.
 4. Reminders come at most daily, and a cluster that needs nothing causes none.
-5. A stop holds. `stop_judges` has that rule.
+5. A stop holds, and a lost Lease is one. `stop_judges` has that rule.
 6. Scaling the control plane releases no worker commit. `worker_judge` has that rule.
 7. A pool that `--pool` has left waits for a person. `pool_judge` has that rule.
 8. A MachineHealthCheck's deletion needs no request, and changes none. `health_check_judge` has its rule.
@@ -86,6 +86,12 @@ class RequestJudge:
         self.request, self.has_new_commit = None, False
         self.allowed.clear()
         self.stops.stopped()
+
+    def lost_lease(self) -> None:
+        """Nothing that was asked for before counts any longer, and nothing is excused."""
+        self._check_grants()
+        self.request, self.has_new_commit = None, False
+        self.stops.lost_lease()
 
     def forgot(self) -> None:
         self.request = None
@@ -208,7 +214,7 @@ class RequestJudge:
             notice = notices[index]
             assert notice.commands, f"no next command: {notice.text}"
             has_cause = not site.converged or site.unfinished or site.expiries or site.records
-            has_cause = has_cause or permit_edits.status(site).get("overrides")
+            has_cause = has_cause or permit_edits.status(site).get("overrides") or self.stops.has_lost_lease
             assert has_cause, f"a needless notification: {notice.text}"
             for earlier in notices[:index]:
                 if earlier.at >= self.last_change and _without_numbers(earlier) == _without_numbers(notice):

@@ -13,7 +13,7 @@ from tests.support.rollouts.lab import DAY, HOUR
 EVENTS = []
 AFTER_A_STOP = (
     "scaling", "restore", "refused_submit", "repair", "retry", "stop_after_machine", "new_control_plane", "revert",
-    "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod", "argo_retry",
+    "worker_commit", "submit", "replay", "provider_upgrade", "lost_pod", "argo_retry", "lost_lease",
 )  # fmt: skip
 STOPS_AT_RISK = ("stop_with_a_queue", "terminate_and_retry")
 BESIDE_A_SCALING = (
@@ -60,6 +60,14 @@ class Sequence:
         names = [*NO_REQUEST_TO_GO_ON, self.pick(AFTER_A_STOP), self.pick(("submit", "submit_one_scope"))]
         self.random.shuffle(names)
         self._play([getattr(Sequence, name) for name in (self.pick(("stop", "stop_command", *STOPS_AT_RISK)), *names)])
+
+    def play_with_a_lost_lease(self) -> None:
+        """Lose the Lease after something that only it remembers, and go on with events that create another."""
+        before = self.pick(("stop", "stop_command", "unbootable_commit", "lost_pod", "worker_commit", "commit"))
+        after = [self.pick(AFTER_A_STOP), self.pick(("lost_event", "rotation", "failing_machine", "ttl_and_restart"))]
+        self.random.shuffle(after)
+        names = [before, "lost_lease", *after, "new_control_plane", self.pick(("submit", "submit_one_scope"))]
+        self._play(getattr(Sequence, name) for name in names)
 
     def play_with_waiting_workers(self) -> None:
         """Let a worker commit wait, and edit the control plane between other events."""
@@ -303,6 +311,20 @@ class Sequence:
     def product_upgrade(self):
         if not self.site.unfinished:
             self.site.forget_requests()
+
+    @event
+    def lost_lease(self):
+        self.site.lose_lease()
+
+    @event
+    def termination_before_the_first_pod(self):
+        if not self.site.unfinished:
+            self.site.can_pull = False
+            self.commit()
+            self.site.live(self.pick((2, 60)))
+            if run := self.site.active:
+                run.terminate()
+            self.site.can_pull = True
 
     @event
     def ttl_and_restart(self):

@@ -49,7 +49,8 @@ def _is_repair(run, grant) -> bool:
 class StopJudge:
     """After a stop, no machine goes until a person starts a run.
 
-    1. `stop` always counts. Argo's Stop, Terminate and Delete count once the run has passed preflight.
+    1. `stop` always counts. Argo's Stop, Terminate and Delete count once the run has passed preflight. The first two
+       also count before that, unless the run is queued. So does the loss of the Lease, which may have held a stop.
     2. A person's run that passes preflight ends the stop for its scope. It does for the other scope too, if nothing is
        outdated, pending or paused there. One with `--pool` ends it for those pools only.
     3. Commits, repairs, retries, `--replace` and `stop --after-machine` end none.
@@ -61,10 +62,12 @@ class StopJudge:
         self.site = site
         self.stopped_scopes = set()
         self.possibly_stopped_scopes = set()
-        """Also those about which the rule says nothing, as after a Terminate during preflight."""
+        """Also those about which the rule says nothing, as after a Delete during preflight."""
+        self.has_lost_lease = False
+        """Whether no person's ordinary run has passed preflight since the Lease was lost."""
         self._named_since = set()
         self._run, self._may_end_stop = None, False
-        self._possibly_stopped_at = -1.0
+        self._possibly_stopped_at = self._lost_at = -1.0
         self._older_runs = set()
 
     def stopped(self) -> None:
@@ -72,11 +75,23 @@ class StopJudge:
         self._run, self._named_since = None, set()
         self._older_runs = set(self.site.runs)
 
+    def lost_lease(self) -> None:
+        """A person's run that has yet to pass preflight may end this stop, unless an earlier one has overtaken it."""
+        self.follow()
+        older_runs = self._older_runs | {run for run in self.site.runs if has_passed_preflight(run)}
+        run = self._run if self._run not in older_runs else None
+        self.stopped()
+        self._run, self._older_runs, self.has_lost_lease = run, older_runs, True
+        self._lost_at = self.site.seconds
+
     def forgot(self) -> None:
-        self.stopped_scopes, self._older_runs = set(), set()
+        self.stopped_scopes, self._older_runs, self.has_lost_lease = set(), set(), False
 
     def began(self, run) -> None:
         self.follow()
+        assert run.creator != "backstop" or run.created_at <= self._lost_at or not self.has_lost_lease, (
+            "the backstop has started a run although the Lease is lost"
+        )
         self._run, self._may_end_stop = run, _can_end_a_stop(run) and run not in self._older_runs
 
     def follow(self) -> None:
@@ -85,12 +100,12 @@ class StopJudge:
         if self.possibly_stopped_scopes:
             self._possibly_stopped_at = self.site.seconds
         if run and self._may_end_stop and has_passed_preflight(run):
-            self._may_end_stop = False
+            self._may_end_stop, self.has_lost_lease = False, False
             for scope in SCOPES:
                 self._end_stop(run, scope)
         if run and run.ending in STOPS:
             self._run, self.possibly_stopped_scopes = None, set(SCOPES)
-            if has_passed_preflight(run):
+            if has_passed_preflight(run) or run.ending != "delete":
                 self.stopped()
                 self._older_runs = {each for each in self.site.runs if each.created_at <= run.asked_to_stop_at}
 

@@ -11,7 +11,7 @@ from tests.support.rollouts.lab import APPROVAL, HOUR, Lab
 
 @pytest.mark.thorough
 def test_run_survives_a_pod_that_is_lost_before_it_takes_the_lease():
-    lab = Lab("cp")
+    lab = Lab("cp", has_lease=False)
     killed = []
 
     def kill_the_first_holder(body, send):
@@ -27,7 +27,7 @@ def test_run_survives_a_pod_that_is_lost_before_it_takes_the_lease():
 
 @pytest.mark.thorough
 def test_lease_that_is_deleted_during_a_wait_ends_the_run():
-    lab = Lab("cp", "w")
+    lab = Lab("cp", "w", has_lease=False)
     run = lab.run(**APPROVAL)
     lab.remove(lab.find("Lease", LEASE))
     run.resume(HOUR).refused("fence")

@@ -115,6 +115,7 @@ def test_without_a_record_only_a_recent_control_plane_change_rolls(install, star
     site.push(pool, is_lost=True)
     site.idle(age, stride=age)
     drop_lease(site, LEASE)
+    site.remove_mark()
     site.starts = starts
     site.replay()
     site.live()

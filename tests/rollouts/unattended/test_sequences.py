@@ -12,6 +12,7 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.m
         Sequence.play_with_waiting_workers,
         Sequence.play_after_a_stop,
         Sequence.play_against_a_stop,
+        Sequence.play_with_a_lost_lease,
         Sequence.play_under_a_health_check,
         Sequence.play_machine_by_machine,
     ],

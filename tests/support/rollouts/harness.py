@@ -20,6 +20,7 @@ from guards.talos.ports import NoCredential
 from tests.support.driver import retried, run_in_order
 from tests.support.rollouts.judge import Judge
 from tests.support.simulator import permit_edits
+from tests.support.simulator.extra_faults import add_lease
 
 LEASE = "capi-rollout-homelab"
 CP, W = ["cp-1", "cp-2", "cp-3"], ["w-1", "w-2", "w-3"]
@@ -43,8 +44,11 @@ class Cluster(Simulation):
     _dropped_in = ""
     """The second in which a Workflow was last deleted."""
 
-    def __init__(self, *changed: str, **options) -> None:
-        """Create the cluster, and commit a new Talos configuration to the pools in `changed`."""
+    def __init__(self, *changed: str, has_lease: bool = True, **options) -> None:
+        """Create the cluster, and commit a new Talos configuration to the pools in `changed`.
+
+        Without `has_lease`, it is a first installation, in which a machine that is already down may have a last copy.
+        """
         super().__init__(**{"enforce": True, "timings": LAB, "control_plane": "cp", "workers": {"w": 3}} | options)
         self.judge = Judge(self)
         self.talos = SimulatedTalos(self)
@@ -57,6 +61,8 @@ class Cluster(Simulation):
         self.receiver = None
         self.abandon_at = math.inf
         self.suspended_for = 0.0
+        if has_lease:
+            add_lease(self)
         self.commit(*changed)
         self.advance(3)
 

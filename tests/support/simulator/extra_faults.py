@@ -1,5 +1,9 @@
 """Faults of the simulated cluster that only tests inject, and their repairs."""
 
+from guards.kube.access import LEASE
+from guards.kube.lease.annotations import LAST_COPIES_KEY
+from guards.shared.naming import lease_name
+from guards.simulator import stored
 from guards.simulator.controllers import machine_status
 from guards.simulator.etcd_faults import member_of
 from guards.simulator.faults import get_lease, get_machine, get_machine_and_node, not_ready
@@ -44,6 +48,13 @@ def virtual_address(world: World, address: str, listed_by: str, answered_by: str
     machine.virtual_ips.append(address)
     world.virtual_ip_holders[address] = answered_by
     world.touch(machine)
+
+
+def add_lease(world: World) -> None:
+    """Create the Lease as the backstop's first pass does, so that a machine which fails later was not already down."""
+    metadata = {"name": lease_name(world.cluster.name), "annotations": {LAST_COPIES_KEY: "[]"}}
+    body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}}
+    stored.create(world, LEASE, "v1", world.namespace, body)
 
 
 def drop_lease(world: World, name: str) -> None:

@@ -17,6 +17,7 @@ from guards.core.request_record import Ending
 from guards.core.rollout.rules.between_machines import is_left_to_next_run
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.tracking.attention import are_all_available
+from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.stops.pools import describe_stop, format_stop_time, has_lasting_effect
 from guards.core.undone import (
     FINISH_MACHINE_TEXT,
@@ -67,6 +68,8 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
     stop_text = describe_stop(poll, record)
     if stop_text:
         message = f"{stop_text[0].upper()}{stop_text[1:]}"
+    elif record.stop.is_for_lost_lease:
+        message = f"{LOSS_TEXT[0].upper()}{LOSS_TEXT[1:]}, so no run starts by itself and the next commit will be held"
     else:
         when = format_stop_time(record)
         message = f"The rollout was stopped{when}, so the next commit will be held"
@@ -85,7 +88,7 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
         rule="stopped",
         what=message,
         impact=_introduce(remedies),
-        headline="The rollout was stopped",
+        headline=_headline(situation),
         remedies=remedies,
     )
 
@@ -103,10 +106,9 @@ def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
 
 def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
     is_gated = are_all_pools_gated(situation.poll.snapshot)
+    headline = _headline(situation)
     if finishable_replacements(situation):
-        headline = "The rollout was stopped in the middle of a machine"
-    else:
-        headline = "The rollout was stopped"
+        headline += " in the middle of a machine"
 
     failure = last_failure(situation)
     # If the run has failed, the notice about that failure gives the remedies.
@@ -121,6 +123,10 @@ def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
         details=details,
         remedies=remedies,
     )
+
+
+def _headline(situation: Situation) -> str:
+    return "The Lease was lost" if situation.request_record.stop.is_for_lost_lease else "The rollout was stopped"
 
 
 def _introduce(remedies: tuple[Remedy, ...]) -> str:

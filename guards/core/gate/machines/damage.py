@@ -6,12 +6,15 @@ The run state stores the damage as `repair_target_uids`, which is None until a r
 """
 
 from guards.core.gate.machines.accounting import find_excess_machines
-from guards.core.gate.machines.order import sort_by_deletion_order
+from guards.core.gate.machines.emptiness import has_never_served
+from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
 from guards.core.gate.machines.removals import Removal, holds_no_data
 from guards.core.gate.machines.roster import is_departing, is_in_service
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, find_unavailable_machines, is_available
+from guards.core.run_state import RunState
 from guards.parameters import Scope
+from guards.shared.speed import replace
 
 
 def damaged_uids(poll: Poll) -> frozenset[str]:
@@ -37,10 +40,27 @@ def _unrecovered_uids(poll: Poll) -> frozenset[str]:
 
 def recorded_last_copies(poll: Poll) -> list[Machine]:
     """Return the machines noted as possibly holding the last copy of some data. An entry is a name or a UID."""
-    stored = poll.run_state.last_copy_names
+    stored = poll.run_state.last_copy_names | _found_down_names(poll)
     if not stored:
         return []
     return [machine for machine in poll.snapshot.machines if machine.name in stored or machine.uid in stored]
+
+
+def record_found_down(poll: Poll) -> RunState:
+    """Begin the record of last copies if there is none. From then on, the ordinary rules keep it."""
+    run_state = poll.run_state
+    if not run_state.lacks_last_copies:
+        return run_state
+    names = run_state.last_copy_names | _found_down_names(poll)
+    return replace(run_state, last_copy_names=names, lacks_last_copies=False)
+
+
+def _found_down_names(poll: Poll) -> frozenset[str]:
+    """Without a record, return the machines that are down or hidden. Another may have been wiped meanwhile."""
+    if not (poll.run_state.lacks_last_copies and poll.parameters.enforce):
+        return frozenset()
+    down = exclude_deleting(find_unavailable_machines(poll.snapshot))
+    return frozenset(machine.name for machine in down if not has_never_served(poll, machine))
 
 
 def repair_candidates(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]:

@@ -5,7 +5,7 @@ them on this evidence alone. An ordinary run must itself have watched the machin
 """
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.health import SAME_AGE_TOLERANCE
+from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, never_had_a_node
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready
 from guards.parameters import Scope
@@ -20,6 +20,13 @@ def empty_workers_for_repair(poll: Poll) -> frozenset[str]:
 def never_ready_workers(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready, in any kind of run."""
     return poll.memoize(_compute_never_ready)
+
+
+def has_never_served(poll: Poll, machine: Machine) -> bool:
+    """Return whether a machine of any pool is known to have had no Node, or only one that was never Ready."""
+    if never_had_a_node(machine) or machine.name in never_ready_workers(poll):
+        return True
+    return not machine.node_name and _has_reliable_conditions(poll, machine)
 
 
 def _compute_never_ready(poll: Poll) -> frozenset[str]:

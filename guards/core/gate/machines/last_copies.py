@@ -7,6 +7,7 @@ Replicated storage survives the loss of one machine. But some data may exist onl
    too, because the replacement can close before Cluster API reports the failure.
 3. It was down during such a rebuild, and returned just before this run began.
 4. It was down while a Machine started that no run has recorded, and that may be the successor of a wiped one.
+5. It was already down when the Lease began, so that nothing rules out the other cases (`damage.record_found_down`).
 
 Until such a machine recovers, a run removes it only if an operator names it with `--machine`.
 
@@ -195,7 +196,7 @@ def name_required_reason(poll: Poll, machine: Machine) -> str:
 
 def describe_last_copy(machine: Machine) -> str:
     """Return the message that explains why this machine may hold a last copy."""
-    return f"{machine.name} may hold the last copy of some data, because another machine was wiped or down with it"
+    return f"{machine.name} may hold the last copy of some data, because another may have been wiped or down with it"
 
 
 def may_hold_data_reason(poll: Poll, machine: Machine) -> str:

@@ -42,13 +42,19 @@ from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.rollout.tracking.attention import are_all_available, is_halted
 from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
+from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.stops.pools import describe_stop, has_lasting_effect, is_all_work_stopped, stopped_pools_with_work
 from guards.core.undone import FINISH_MACHINE_TEXT
 from guards.core.verdict import Finding, Result, collect_remedies
 from guards.core.wording import commands
 from guards.core.wording.backstop.blocked_sync import with_blocked_sync_advice
 from guards.core.wording.backstop.machine_problems import UNREACHABLE_CAUSE, describe_problems, find_machine_problems
-from guards.core.wording.backstop.stop_notices import find_workload_problems, stop_topic, workloads_cause
+from guards.core.wording.backstop.stop_notices import (
+    find_workload_problems,
+    lost_lease_notice,
+    stop_topic,
+    workloads_cause,
+)
 from guards.core.wording.phrases import join_truncated
 from guards.core.wording.remedies.other_runs import findings_with_start
 from guards.core.wording.remedies.stopped_pools import without_ordinary_run
@@ -144,14 +150,17 @@ def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None
         return None
     problems = find_machine_problems(poll)
     if not problems:
-        return None
-    text = f"{describe_problems(problems, record)}; the cluster's rollouts are stopped, so no run starts by itself"
+        return lost_lease_notice(poll, record)
+    cause = LOSS_TEXT if record.stop.is_lease_lost else "the cluster's rollouts are stopped"
+    text = f"{describe_problems(problems, record)}; {cause}, so no run starts by itself"
     finding = Finding("stopped", text, remedies=(commands.inspect_machines_remedy(poll), commands.explain_remedy(poll)))
     return BackstopNotice(stop_topic(poll.snapshot), (finding,), causes=tuple(problems))
 
 
 def _has_just_been_stopped(poll: Poll, record: RequestRecord) -> bool:
-    return record.stopped_at is not None and abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE
+    if record.stopped_at is None or record.stop.is_lease_lost:
+        return False
+    return abs(poll.snapshot.server_time - record.stopped_at) < _NEXT_COMMAND_GRACE
 
 
 class _IdleState(NamedTuple):
@@ -221,7 +230,8 @@ class _IdleCluster:
     @property
     def is_chosen(self) -> bool:
         """Whether a person has chosen that no run is active."""
-        return is_halted(self.poll) or ((self.is_stopped or self.awaits_turn) and not self.replacement_texts)
+        is_chosen_stop = self.is_stopped and not self.record.stop.is_lease_lost
+        return is_halted(self.poll) or ((is_chosen_stop or self.awaits_turn) and not self.replacement_texts)
 
     @property
     def is_whole(self) -> bool:

@@ -11,10 +11,16 @@ from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.request_record import STOP_TOPIC_PREFIX, Ending, RequestRecord, fingerprint
+from guards.core.requests.reminders import BackstopNotice
+from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.stops.pools import stopped_pools_with_work
+from guards.core.verdict import Finding
+from guards.core.wording import commands
 from guards.core.workloads import BaselineComparison
 from guards.parameters import Scope
+from guards.shared.messages.remedies import new_run_remedy
 
+_LOST_LEASE_TOPIC = "lost-lease"
 _SPEC_PART_LENGTH = 12  # topics are stored, so another length would look like a commit
 
 
@@ -37,6 +43,16 @@ def stop_topic(snapshot: Snapshot) -> str:
         is_shrinking = sum(not machine.deleting_since for machine in snapshot.machines_in_pool(pool)) > pool.replicas
         parts.append(f"{pool.reference} {sorted(machine_spec(snapshot, pool).items())} {is_shrinking}")
     return STOP_TOPIC_PREFIX + fingerprint(*sorted(parts))
+
+
+def lost_lease_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None:
+    """Return a notice if the Lease was lost. It pages nobody, because the stop holds nothing yet."""
+    if not (record.stop.is_lease_lost and poll.parameters.enforce):
+        return None
+    text = f"{LOSS_TEXT}, so no run starts by itself and the next commit will be held"
+    remedy = new_run_remedy(commands.submit(poll), text="end the stop")
+    finding = Finding("stopped", text, remedies=(remedy,))
+    return BackstopNotice(_LOST_LEASE_TOPIC, (finding,), is_deliberate=True, repeats_daily=True)
 
 
 def workloads_cause(successor_name: str) -> str:

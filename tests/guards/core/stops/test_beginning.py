@@ -11,11 +11,8 @@ from guards.core.stops.beginning import (
     with_corrected_stop_time,
     with_deleted_run,
     with_stop,
-    with_terminated_run_ahead,
     with_vanished_run,
 )
-from guards.core.stops.ending import without_stop
-from guards.parameters import Scope
 from tests.support.core.builders import NOON, after
 from tests.support.core.requests import recorded, seen
 from tests.support.core.stops import stopped_names
@@ -54,17 +51,6 @@ def test_deleting_a_workflow_is_a_stop_only_while_its_run_is_active(run, ending,
 @pytest.mark.parametrize(("waited_until", "stopped_at"), [(None, NOON), (after(-9), NOON), (after(9), after(9))])
 def test_a_vanished_run_also_stops_the_run_that_has_waited_for_it(waited_until, stopped_at):
     assert with_vanished_run(recorded(None), "earlier", NOON, waited_until).stopped_at == stopped_at
-
-
-@pytest.mark.parametrize(("terminated_at", "stopped_at"), [(None, None), (after(-1), None), (NOON, NOON)])
-def test_terminating_a_run_stops_only_the_runs_that_were_waiting_then(terminated_at, stopped_at):
-    run = replace(recorded().request.submission, created_at=NOON)
-    assert with_terminated_run_ahead(RequestRecord(), run, terminated_at).stopped_at == stopped_at
-
-
-def test_a_termination_does_not_bring_back_a_stop_that_has_ended():
-    ended = without_stop(with_stop(recorded(), after(9)), Scope.ALL)
-    assert with_terminated_run_ahead(ended, ended.request.submission, after(9)) == ended
 
 
 @pytest.mark.parametrize(("seconds", "stopped_at"), [(5, after(5)), (6, NOON)])

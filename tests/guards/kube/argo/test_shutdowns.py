@@ -10,10 +10,10 @@ from guards.kube.argo.shutdowns import (
     is_retried,
     is_unattended,
     not_rolling_reason,
+    read_early_termination_time,
     read_end_of_wait,
     read_sequence_start,
     read_stop_time,
-    read_termination_time,
     takes_no_machine,
     was_removed_from_queue,
 )
@@ -90,21 +90,24 @@ SHUT_DOWN = {
         CONTROLLER | {"time": stamp(after(50))},
     ]
 }
-FINISHED = {"finishedAt": stamp(after(60))}
+FINISHED = {"phase": "Failed", "finishedAt": stamp(after(60))}
+UNSTARTED = step("preflight", "Failed")
 
 
 @pytest.mark.parametrize(
     ("ended", "expected"),
     [
-        pytest.param(run(GO, shutdown="Terminate", metadata=SHUT_DOWN, **FINISHED), after(30), id="dated"),
-        pytest.param(run(GO, shutdown="Terminate", **FINISHED), after(60), id="undated"),
-        pytest.param(run(GO, shutdown="Terminate", metadata=SHUT_DOWN), None, id="still running"),
-        pytest.param(run(GO, **FINISHED), None, id="ended by itself"),
-        pytest.param(run(shutdown="Terminate", **FINISHED), None, id="only queued"),
+        pytest.param(run(UNSTARTED, shutdown="Terminate", metadata=SHUT_DOWN, **FINISHED), after(30), id="dated"),
+        pytest.param(run(UNSTARTED, shutdown="Terminate", **FINISHED), after(60), id="undated"),
+        pytest.param(run(shutdown="Terminate", **FINISHED), after(60), id="before its first node"),
+        pytest.param(run(GO, shutdown="Terminate", **FINISHED), None, id="the Lease has its request"),
+        pytest.param(run(UNSTARTED, shutdown="Terminate", metadata=SHUT_DOWN), None, id="still running"),
+        pytest.param(run(UNSTARTED, **FINISHED), None, id="ended by itself"),
+        pytest.param(run(shutdown="Terminate", **FINISHED | {"phase": "Succeeded"}), None, id="only queued"),
     ],
 )
-def test_termination_is_a_stop_once_the_run_has_begun_and_ended(ended, expected):
-    assert read_termination_time(ended) == expected
+def test_termination_before_preflight_has_passed_is_a_stop_unless_the_run_was_queued(ended, expected):
+    assert read_early_termination_time(ended) == expected
 
 
 @pytest.mark.parametrize(("labels", "expected"), [({}, NOON), ({RESUBMITTED_LABEL: "first"}, None)])

@@ -30,6 +30,7 @@ STORED = {
     "replacements": {"w-1": {"pool": "workers/workers", "openedAt": THEN}},
 }
 WITHDRAWALS = {
+    "mark the Lease": {"hadLease": True},
     "remove an override": {"overrides": ENDLESS},
     "remove all overrides": {"overrides": None},
     "revoke a permit": {"permits": [GRANTED | {"revokedAt": THEN}, REVOKED]},
@@ -95,6 +96,11 @@ def test_backstop_can_grant_nothing(gate: Gate, name: str) -> None:
 @pytest.mark.parametrize("fields", [{"permits": [GRANTED]}, {"overrides": ENDLESS}], ids=["permit", "override"])
 def test_backstop_can_grant_nothing_in_an_empty_status(gate: Gate, fields: Object) -> None:
     assert "the backstop may only" in write(gate, fields, backstop(gate), stored={}).message
+
+
+@pytest.mark.parametrize("mark", [None, False])
+def test_backstop_cannot_remove_the_mark_of_the_lease(gate: Gate, mark: bool | None) -> None:
+    assert "the backstop may only" in write(gate, {"hadLease": mark}, backstop(gate), {"hadLease": True}).message
 
 
 def test_backstop_can_write_only_the_status(gate: Gate) -> None:

@@ -13,6 +13,7 @@ from guards.simulator import faults
 from tests.support.cli.enforced import CP, FIRST, SECOND, Enforced
 from tests.support.cli.guarded import CHECKS, apply, supervise
 from tests.support.simulator import extra_faults, permit_edits
+from tests.support.simulator.extra_faults import add_lease
 from tests.support.status.ended import finish
 from tests.support.status.world import RUN, node, put, run
 
@@ -163,6 +164,7 @@ def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_h
 
 def test_machine_that_no_run_has_seen_down_is_held_and_an_override_warns_of_that(lab: Enforced) -> None:
     without_a_run(lab)
+    add_lease(lab.person)
     faults.not_ready(lab.person, f"{FIRST}-1")
     lab.person.advance(3600)
     explained = lab.cli("explain").stdout

@@ -74,6 +74,7 @@ def test_drill_passes_then_names_each_broken_hook_with_which_a_run_removes_no_ma
     hooks = OPTED_IN | {"beforeRollout": [hook("destructive"), no_shell], "afterRollout": [reference]}
     lab = new_lab({CP: 1, WEB: 1}, settings=CHECKED | {"hooks": hooks, "preconditions": {"references": True}})
     set_storage(lab, "ok")
+    leases = lab.management.list("leases", lab.namespace)
 
     rows = drill(lab, 0)
     assert {item: (row["result"], row["seen"].startswith("called")) for item, row in rows.items()} == {
@@ -87,7 +88,7 @@ def test_drill_passes_then_names_each_broken_hook_with_which_a_run_removes_no_ma
         "afterMachine hook confirm": ("good", True),
         "afterRollout hook ops": ("unknown", False),
     }
-    assert lab.management.list("leases", lab.namespace) == []
+    assert lab.management.list("leases", lab.namespace) == leases
     assert lab.management.list("workflows", lab.namespace, "capi-rollout/cluster") == []
     for account, answer in (("drill", "no"), ("runner", "yes")):
         asked = ("update", f"rolloutpermits/capi-rollout-{CLUSTER}", "--subresource=status", "-n", lab.namespace)

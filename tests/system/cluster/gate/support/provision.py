@@ -9,6 +9,8 @@ from threading import Event
 
 import yaml
 
+from guards.kube.lease.annotations import LAST_COPIES_KEY
+from guards.shared.naming import lease_name
 from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.judge import KINDS, UNGATED, judging
@@ -53,6 +55,8 @@ def provisioned(
         site.write_text(yaml.safe_dump(without_safeguards(config)))
         exported = _install(management, site)
         _create(management, namespace, pools, layout)
+        if enforce and not triggered:
+            _create_lease(management, namespace)
         _apply_namespace(management, namespace, RESTRICTED)
         Event().wait(2)  # for admission's cache of Namespaces
         trigger = event_bus(management, namespace, folder) if triggered else nullcontext()
@@ -76,6 +80,12 @@ def _apply_namespace(management: Management, name: str, labels: dict[str, str]) 
     management.apply(
         json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
     )
+
+
+def _create_lease(management: Management, namespace: str) -> None:
+    """Do as the backstop's first pass would, so that a machine which a test breaks was not already down."""
+    metadata = {"name": lease_name(CLUSTER), "namespace": namespace, "annotations": {LAST_COPIES_KEY: "[]"}}
+    management.apply(json.dumps({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata}))
 
 
 def _site(namespace: str, pools: dict[str, int], layout: Layout, enforce: bool, triggered: bool) -> Object:
