@@ -2,15 +2,17 @@
 
 Similar volumes, such as those of one StorageClass, form a `StorageQuestion`, which the user answers with one line of
 rollout.yaml. An open question either holds the whole pool or is only a warning (see `guards.storage.unguarded`). Any
-other volume on a machine's own disk holds just that machine.
+other volume on a machine's own disk holds just that machine, and so does an application's `hostPath`.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
+from guards.kube.api.client import Client
 from guards.probes.context import ProbeContext
 from guards.probes.last_copies import read_storage_reports
 from guards.probes.node_holds import (
@@ -28,19 +30,21 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.copies import NodeHold
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import holds_rollout
+from guards.storage.unguarded.host_paths import Evidence, HostPathData, HostPathInventory
 from guards.storage.unguarded.model import StorageQuestion, UnguardedVolumes
 from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy
-from guards.storage.unguarded.reading import read_unguarded
+from guards.storage.unguarded.reading import read_host_paths, read_unguarded
 
 
 def check_local_volumes(context: ProbeContext, pool: Pool) -> Iterator[PreconditionOutcome]:
     """Yield an outcome for each question about the cluster's volumes, and each node-local volume left in the pool."""
     policy = VolumePolicy.from_parameters(context.parameters)
-    volumes = context.read_once(_read_unguarded)
-    if isinstance(volumes, FailedRead):
-        yield failed_read_outcome(context, pool, _rule_for_failed_read(context, pool, policy), volumes)
+    reading = context.read_once(_read_unguarded)
+    if isinstance(reading, FailedRead):
+        yield failed_read_outcome(context, pool, _rule_for_failed_read(context, pool, policy), reading)
         return
 
+    volumes, host_paths = reading
     questions = context.cached("volume-questions", lambda: _relevant_questions(context, volumes))
     outcomes = list(_question_outcomes(context, pool, questions, policy))
     context.process_cache[_was_held_key(pool)] = _has_unwaived_failure(outcomes, policy)
@@ -49,10 +53,33 @@ def check_local_volumes(context: ProbeContext, pool: Pool) -> Iterator[Precondit
     holds = context.cached("volume-holds", lambda: _local_volume_holds(volumes, questions, policy))
     yield from hold_outcomes(context, pool, holds)
     yield from _warn_of_stranded_claims(context, pool, volumes)
+    yield from hold_outcomes(context, pool, context.cached("path-holds", lambda: _host_path_holds(context, host_paths)))
 
 
-def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | FailedRead:
-    """Return the volumes that nothing accounts for, or why they cannot be read."""
+def _host_path_holds(context: ProbeContext, inventory: HostPathInventory) -> HoldsByNode:
+    """Return the holds for the data in a `hostPath` that nothing accounts for.
+
+    The process remembers where it has seen a pod, by the Machine's UID, because a successor can get the Node's name.
+    """
+    machines = exclude_deleting(context.snapshot.machines)
+    uid_by_node = {machine.node_name: machine.uid for machine in machines}
+    seen: dict[tuple[str, str, str], HostPathData] = context.process_cache.setdefault("host-paths", {})
+    found = {}
+    for data in inventory.locate():
+        if uid := uid_by_node.get(data.node_name):
+            found[uid, data.workload, data.path] = data
+            if data.evidence is Evidence.POD:
+                seen[uid, data.workload, data.path] = replace(data, evidence=Evidence.LEFT)
+    for key, data in seen.items():
+        if uid_by_node.get(data.node_name) == key[0] and not inventory.has_given_up(data):
+            found.setdefault(key, data)
+
+    policy = VolumePolicy.from_parameters(context.parameters)
+    return group_by_node(advice.host_path_hold(data) for data in found.values() if not data.is_accounted_for(policy))
+
+
+def _read_unguarded(context: ProbeContext) -> tuple[UnguardedVolumes, HostPathInventory] | FailedRead:
+    """Return the volumes that nothing accounts for and the `hostPath`s, or why they cannot be read."""
     reports = context.read_once(read_storage_reports)
     if isinstance(reports, FailedRead):
         return reports
@@ -60,9 +87,12 @@ def _read_unguarded(context: ProbeContext) -> UnguardedVolumes | FailedRead:
     for report in reports:
         covered_claims.update(report.covered_claim_names)
     policy = VolumePolicy.from_parameters(context.parameters)
-    return read_workload_cluster(
-        context, KUBECONFIGS_SECRET, lambda client: read_unguarded(client, policy, frozenset(covered_claims))
-    )
+
+    def read(client: Client) -> tuple[UnguardedVolumes, HostPathInventory]:
+        host_paths = read_host_paths(client)
+        return read_unguarded(client, policy, covered_claims, host_paths.claim_mounts), host_paths
+
+    return read_workload_cluster(context, KUBECONFIGS_SECRET, read)
 
 
 def _relevant_questions(context: ProbeContext, volumes: UnguardedVolumes) -> list[StorageQuestion]:

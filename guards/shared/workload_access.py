@@ -34,10 +34,14 @@ class AccessRule:
 
 HEARTBEAT_ACCESS = (AccessRule("coordination.k8s.io", ("leases",), verbs=("list",), namespace="kube-node-lease"),)
 """What a run needs to read the Node Leases."""
-LOCAL_VOLUME_ACCESS = (
+VOLUME_ACCESS = (
     AccessRule(_CORE_GROUP, ("nodes", "persistentvolumeclaims", "persistentvolumes", "pods"), verbs=("list",)),
 )
-"""What `preconditions.localVolumes` needs to find the node-local volumes."""
+"""What a run needs to find the node-local volumes."""
+LOCAL_VOLUME_ACCESS = (*VOLUME_ACCESS, AccessRule("apps", ("deployments", "statefulsets"), verbs=("list",)))
+"""What `preconditions.localVolumes` needs. A template shows a `hostPath` while its workload has no pod."""
+SNAPSHOT_ACCESS = (AccessRule("snapshot.storage.k8s.io", ("volumesnapshotcontents",), verbs=("list",)),)
+"""What a run needs to find the snapshots that a storage system does not report."""
 EXTERNAL_CEPH_ACCESS = (AccessRule("ceph.rook.io", ("cephclusters",), verbs=("list",)),)
 """What a run needs to see that Rook's volumes are stored on a Ceph outside the workload cluster."""
 STORAGE_CLASS_ACCESS = (AccessRule("storage.k8s.io", ("storageclasses",), verbs=("list",)),)
@@ -53,7 +57,7 @@ DISRUPTION_BUDGET_ACCESS = (
 )
 """What `preconditions.disruptionBudgets` needs."""
 WORKLOAD_ACCESS = (
-    *LOCAL_VOLUME_ACCESS,
+    *VOLUME_ACCESS,
     AccessRule("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)),
     AccessRule(_CORE_GROUP, ("events",), verbs=("list",)),
 )

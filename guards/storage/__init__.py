@@ -7,5 +7,6 @@ host whose Machine is gone, and `dead` for a worker that is down. `steps` runs a
 `profile`, `copies` and `steps` in this folder define their interfaces.
 
 A step goes from `pod` through `step_runner` to `sequence`, which is the place to start reading. `rules` says when
-copies may be discarded, and `capacity` when the storage is back. `unguarded` finds the volumes that no entry covers.
+copies may be discarded, and `capacity` when the storage is back. `unguarded` finds the volumes that no entry covers,
+and `snapshots` the snapshots that an entry's system does not report.
 """

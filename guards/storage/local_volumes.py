@@ -7,6 +7,7 @@ affinity is attributed to the Nodes whose pods mount it.
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from itertools import chain
 
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE
 from guards.kube.api.client import Client
@@ -32,6 +33,8 @@ EXTERNAL_DRIVERS = frozenset({
 })  # fmt: skip
 """Protocols such as NFS, iSCSI, SMB and RBD are missing on purpose: the machines themselves can serve them."""
 
+ClaimMounts = Collection[tuple[str, str]]  # each claim, as `NAMESPACE/NAME`, with a Node whose pod mounts it
+
 
 @dataclass(frozen=True, slots=True)
 class LocalVolume:
@@ -44,7 +47,7 @@ class LocalVolume:
 def read_local_volumes(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
     """Return the bound node-local volumes of a cluster, by claim. Raises KubeError.
 
-    The account needs `guards.shared.workload_access.LOCAL_VOLUME_ACCESS`. Generic ephemeral volumes, which end with
+    The account needs `guards.shared.workload_access.VOLUME_ACCESS`. Generic ephemeral volumes, which end with
     their pod, are left out.
     """
     all_volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
@@ -73,8 +76,13 @@ def read_ephemeral_claims(reader: Client) -> set[str]:
     return {uid for uid in uids if uid}
 
 
-def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collection[Node]) -> dict[str, set[str]]:
-    """Return the Nodes that have each volume, by its name. A volume that is not node-local has none."""
+def nodes_by_volume(
+    reader: Client, volumes: Collection[Volume], nodes: Collection[Node], mounts: ClaimMounts | None = None
+) -> dict[str, set[str]]:
+    """Return the Nodes that have each volume, by its name. A volume that is not node-local has none.
+
+    Pass `mounts` if all pods have been listed already.
+    """
     by_label = index_by_label(nodes)
     affinities = {volume.node_affinity_terms for volume in volumes}
     pinned = {terms: find_pinned_nodes(terms, nodes, by_label) for terms in affinities}
@@ -89,16 +97,19 @@ def nodes_by_volume(reader: Client, volumes: Collection[Volume], nodes: Collecti
     # A `local` or `hostPath` volume that no affinity pins is on whichever Node mounts it.
     bound_paths = [volume for volume in volumes if volume.is_local_or_host_path and volume.is_bound]
     unpinned_paths = [volume for volume in bound_paths if not volume_nodes[volume.name]]
-    return volume_nodes | _read_mounting_nodes(reader, unpinned_paths)
+    return volume_nodes | _read_mounting_nodes(reader, unpinned_paths, mounts)
 
 
-def _read_mounting_nodes(reader: Client, volumes: Collection[Volume]) -> dict[str, set[str]]:
+def _read_mounting_nodes(
+    reader: Client, volumes: Collection[Volume], mounts: ClaimMounts | None
+) -> dict[str, set[str]]:
     """Return the Nodes whose pods mount each volume, by the volume's name."""
-    namespaces = {volume.claim_key.partition("/")[0] for volume in volumes}
+    if mounts is None:
+        namespaces = {volume.claim_key.partition("/")[0] for volume in volumes}
+        mounts = list(chain.from_iterable(list_pods_in(reader, namespaces, parse_claim_mounts)))
     nodes_by_claim: dict[str, set[str]] = {}
-    for mounts in list_pods_in(reader, namespaces, _parse_mounts):
-        for claim, node_name in mounts:
-            nodes_by_claim.setdefault(claim, set()).add(node_name)
+    for claim, node_name in mounts:
+        nodes_by_claim.setdefault(claim, set()).add(node_name)
     return {volume.name: nodes_by_claim.get(volume.claim_key, set()) for volume in volumes}
 
 
@@ -106,7 +117,7 @@ def _uid_if_ephemeral(claim: Object) -> str:
     return require_str(claim, "metadata", "uid") if get_owner(claim).kind == "Pod" else ""
 
 
-def _parse_mounts(pod: Object) -> list[tuple[str, str]]:
+def parse_claim_mounts(pod: Object) -> ClaimMounts:
     """Return each claim of a scheduled pod, with the pod's Node."""
     namespace = require_str(pod, "metadata", "namespace")
     node = get_str(pod, "spec", "nodeName")

@@ -42,6 +42,7 @@ _MAYASTOR = "io.openebs.csi-mayastor"
 _UNBOUND_PHASES = ("Available", "Released", "Failed")
 _FIRST_PHASE_DELAY = timedelta(minutes=5)
 """A new volume becomes Available within this time of its creation."""
+_PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _STATIC_PROVISIONER = "local-volume-provisioner"  # it offers empty disks as volumes, before any claim exists
 
 
@@ -55,8 +56,9 @@ class VolumeSource:
     """Whether it has the annotation of the NFS provisioner that is its own server, at the IP address of a Service."""
     ceph_cluster_id: str = ""  # for Ceph, the attribute `clusterID`
     secret_namespace: str = ""  # the namespace of the Secret with which a Node mounts it
-    has_one_replica: bool = False
-    """Whether its attributes show one replica. They are immutable, so it may have more by now."""
+    replica_count: int | None = None
+    """The number of replicas that its attributes show. They are immutable, so it may have another by now."""
+    handle: str = ""  # the name by which its CSI driver knows it
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,10 +78,11 @@ class Volume:
     storage_class: str = ""
     source: VolumeSource = VolumeSource()
     is_retained: bool = False
-    """Whether it is not bound, but names a claim or has had one, and its reclaim policy keeps any data on purpose.
+    """Whether it is not bound, but may have data that somebody keeps on purpose.
 
-    Such a volume is Released or Failed, or it is Available and either pre-bound or stripped of its `claimRef`.
-    A pre-bound one may be new and empty, but it looks just like a Released one that somebody is binding to a new claim.
+    Either its reclaim policy is `Retain`, and it names a claim or has had one. A pre-bound one may be new and empty,
+    but it looks just like a Released one that somebody is binding to a new claim. Or it is Available, and no
+    provisioner has made it. Nothing shows whether such a volume is a spare, or was made over existing files.
     """
     created_at: datetime | None = None
 
@@ -128,7 +131,9 @@ def read_volume(manifest: Object) -> Volume:
     is_path = any(get_field(manifest, "spec", source) is not None for source in ("local", "hostPath"))
     terms = get_list(manifest, "spec", "nodeAffinity", "required", "nodeSelectorTerms")
     phase = get_str(manifest, "status", "phase")
-    keeps_data = get_str(manifest, "spec", "persistentVolumeReclaimPolicy") == "Retain" and not is_deleting(manifest)
+    is_kept = get_str(manifest, "spec", "persistentVolumeReclaimPolicy") == "Retain" and phase in _UNBOUND_PHASES
+    has_data = is_kept and (bool(claim) or _has_had_a_claim(manifest))
+    may_have_files = phase == "Available" and _may_cover_existing_files(manifest)
     return Volume(
         name=require_str(manifest, "metadata", "name"),
         uid=require_str(manifest, "metadata", "uid"),
@@ -141,14 +146,19 @@ def read_volume(manifest: Object) -> Volume:
         node_affinity_terms=tuple(map(parse_affinity_term, terms)),
         storage_class=get_str(manifest, "spec", "storageClassName"),
         source=_parse_source(manifest),
-        is_retained=keeps_data and phase in _UNBOUND_PHASES and (bool(claim) or _has_had_a_claim(manifest)),
+        is_retained=(has_data or may_have_files) and not is_deleting(manifest),
         created_at=get_time(manifest, "metadata", "creationTimestamp"),
     )
 
 
+def _may_cover_existing_files(volume: Object) -> bool:
+    """Return whether a person has made the volume, and for a file system, not for a raw device."""
+    return get_annotation(volume, _PROVISIONED_BY) is None and get_str(volume, "spec", "volumeMode") != "Block"
+
+
 def _has_had_a_claim(volume: Object) -> bool:
     """Return whether a volume without a `claimRef` shows that it once had one, unlike a spare that was never used."""
-    provisioner = get_annotation(volume, "pv.kubernetes.io/provisioned-by")
+    provisioner = get_annotation(volume, _PROVISIONED_BY)
     was_made_for_a_claim = provisioner is not None and not provisioner.startswith(_STATIC_PROVISIONER)
     was_bound = get_annotation(volume, "pv.kubernetes.io/bound-by-controller") is not None
 
@@ -176,17 +186,18 @@ def _parse_source(volume: Object) -> VolumeSource:
                 is_exported_by_a_pod=get_annotation(volume, "EXPORT_block") is not None,
                 ceph_cluster_id=get_str(source, "volumeAttributes", "clusterID"),
                 secret_namespace=get_str(source, "nodeStageSecretRef", "namespace"),
-                has_one_replica=_has_one_replica(source),
+                replica_count=_count_in_attributes(source),
+                handle=get_str(source, "volumeHandle"),
             )
     return VolumeSource()
 
 
-def _has_one_replica(source: Object) -> bool:
+def _count_in_attributes(source: Object) -> int | None:
     attributes = get_dict(source, "volumeAttributes")
     if attributes.get("dataLocality") == "strict-local":  # Longhorn allows that only with one replica
-        return True
+        return 1
     default = 1 if get_str(source, "driver") == _MAYASTOR else None
-    return (find_replica_count(attributes) or default) == 1
+    return find_replica_count(attributes) or default
 
 
 def find_replica_count(parameters: Object) -> int | None:

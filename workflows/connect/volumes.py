@@ -11,9 +11,10 @@ in advance, as if every machine were to be replaced.
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
-from guards.core.wording.phrases import join_truncated
+from guards.checks.linstor.kubernetes_objects import list_satellites
 from guards.flags import read_parameters
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
 from guards.kube.api.client import Client
@@ -23,19 +24,20 @@ from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import Remedy
 from guards.shared.preconditions import is_waived
 from guards.shared.storage import DEFAULT_NAMESPACES, Disks, StorageEntry, StorageKind
-from guards.storage.copies import copies_of
+from guards.storage.copies import NodeHold, copies_of
 from guards.storage.profile import load_storage_profile
+from guards.storage.snapshots import WAIVER_PREFIX
 from guards.storage.unguarded import advice
 from guards.storage.unguarded.decision import holds_rollout
+from guards.storage.unguarded.host_paths import HostPathInventory
 from guards.storage.unguarded.policy import UNGUARDED_RULE, VolumePolicy
-from guards.storage.unguarded.reading import MARKER_KINDS, namespace_with_data, read_inventory
+from guards.storage.unguarded.reading import MARKER_KINDS, namespace_with_data, read_host_paths, read_inventory
 from workflows.site import Cluster, Site
 
 _SERVICE = Kind("Service", "", "services", ("v1",))
 _DISKS_CHOICE_HINT = (
     "`wiped` if a replacement erases the data disks or leaves them behind, or `kept` if they return with their data"
 )
-_MAX_CLAIMS_SHOWN = 5
 _LINSTOR_CONTROLLER_LABEL = "app.kubernetes.io/component=linstor-controller"
 
 _NEW_CONFIG_POLICY = VolumePolicy(guards_local_volumes=True, guards_all_volumes=True)
@@ -58,7 +60,7 @@ class DetectedStorage:
 
     proposed_entries: tuple[StorageEntry, ...] = ()
     """A proposed `storage` entry for each system that has none. Its `disks` is a placeholder for the user's choice."""
-    local_volume_claims: tuple[str, ...] = ()  # those with a node-local volume that no system looks after
+    machine_holds: tuple[NodeHold, ...] = ()  # as in `VolumeSurvey`
     read_errors: tuple[str, ...] = ()  # why the result may be incomplete
     questions: tuple[VolumeQuestion, ...] = ()  # the other volumes that the config file must account for
 
@@ -75,19 +77,20 @@ class DetectedStorage:
             lines = [f"{question.message}. Next, one of:"]
             lines += [f"  {answer.text}" for answer in question.remedies]
             yield "\n".join(lines)
-        if self.local_volume_claims:
-            yield local_claims_note(self.local_volume_claims, held=held)
+        if self.machine_holds:
+            yield machine_holds_note(self.machine_holds, held=held)
         for error in self.read_errors:
             yield f"its storage could not be detected: {error}"
 
 
-def local_claims_note(claims: Sequence[str], *, held: bool) -> str:
-    """Return the note on claims with node-local volumes. `held` is whether runs refuse to remove their machines."""
+def machine_holds_note(holds: Sequence[NodeHold], *, held: bool) -> str:
+    """Return the note on data that a wipe would lose. `held` is whether runs refuse to remove its machines."""
     if held:
-        effect = "Runs hold their machines until you move the data or waive each claim"
+        effect = "Runs hold its machines until you move it, or accept its loss with these lines in preconditions.waive"
     else:
-        effect = "A replacement may erase them. Next: remove preconditions.localVolumes: false"
-    return f"these claims have node-local volumes: {join_truncated(claims, _MAX_CLAIMS_SHOWN)}. {effect}"
+        effect = "A replacement may erase it. Next: remove preconditions.localVolumes: false, and move or waive it"
+    lines = [f"  - {hold.rule}/{hold.waiver_name}  # {hold.text}" for hold in holds]
+    return "\n".join([f"some data may exist only on its Node. {effect}:", *lines])
 
 
 def format_storage_entry(entry: StorageEntry) -> str:
@@ -117,7 +120,7 @@ def detect(client: Client, policy: VolumePolicy = _NEW_CONFIG_POLICY, pools: Col
 
     return DetectedStorage(
         proposed_entries=tuple(proposed),
-        local_volume_claims=volumes.local_volume_claims,
+        machine_holds=volumes.machine_holds,
         read_errors=tuple(read_errors),
         questions=volumes.questions,
     )
@@ -165,8 +168,8 @@ class VolumeSurvey:
     """The volumes of one cluster that need the operator's attention."""
 
     questions: tuple[VolumeQuestion, ...] = ()
-    local_volume_claims: tuple[str, ...] = ()
-    """The other claims with a node-local volume. Such a claim blocks the removal of only the machine that it is on."""
+    machine_holds: tuple[NodeHold, ...] = ()
+    """The data that holds only its own machines, once for each waiver: local volumes, `hostPath`s and snapshots."""
 
 
 def volume_policy(site: Site, cluster: Cluster) -> VolumePolicy:
@@ -188,7 +191,8 @@ def list_pool_keys(cluster: Cluster) -> list[str]:
 
 def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str]) -> VolumeSurvey:
     """Return the volumes that the config file neither accounts for nor waives. Raises KubeError."""
-    inventory = read_inventory(workload, policy)
+    host_paths = read_host_paths(workload)
+    inventory = read_inventory(workload, policy, mounts=host_paths.claim_mounts)
     unguarded = inventory.find_unguarded(policy)
     if unguarded.local_volumes and policy.storage_entries:
         # A configured storage system may replicate the data of some node-local volumes.
@@ -209,9 +213,38 @@ def survey_volumes(workload: Client, policy: VolumePolicy, pools: Collection[str
         answers = advice.question_remedies(question, policy)
         questions.append(VolumeQuestion(text, answers, blocks_runs))
 
+    holds = _host_path_holds(host_paths, policy) + _read_snapshot_holds(workload, policy)
     # A node-local volume that a question already covers is not reported a second time.
-    unwaived = []
-    for volume in unguarded.local_volumes_outside(unguarded.questions, policy):
-        if not is_waived(policy.waivers, "local-volume", volume.key):
-            unwaived.append(volume.key)
-    return VolumeSurvey(tuple(questions), tuple(unwaived))
+    for bound in unguarded.local_volumes_outside(unguarded.questions, policy):
+        node_name = min(bound.node_names)
+        holds.append(
+            NodeHold(node_name, bound.key, advice.describe_local_volume(bound, node_name), rule="local-volume")
+        )
+
+    by_waiver: dict[str, NodeHold] = {}
+    for hold in holds:
+        if not is_waived(policy.waivers, hold.rule, hold.waiver_name):
+            by_waiver.setdefault(f"{hold.rule}/{hold.waiver_name}", hold)
+    return VolumeSurvey(tuple(questions), tuple(by_waiver.values()))
+
+
+def _host_path_holds(inventory: HostPathInventory, policy: VolumePolicy) -> list[NodeHold]:
+    node_names = {access.node.name for access in inventory.nodes}
+    on_nodes = [data for data in inventory.locate() if data.node_name in node_names]
+    return [advice.host_path_hold(data) for data in on_nodes if not data.is_accounted_for(policy)]
+
+
+def _read_snapshot_holds(workload: Client, policy: VolumePolicy) -> list[NodeHold]:
+    holds: list[NodeHold] = []
+    for entry in policy.storage_entries:
+        with suppress(NotServed):  # the system is not installed yet
+            if entry.disks is Disks.WIPED and _misses_snapshots(workload, entry.kind):
+                holds += copies_of(entry, workload).node_holds
+    return [hold for hold in holds if hold.waiver_name.startswith(WAIVER_PREFIX)]
+
+
+def _misses_snapshots(workload: Client, kind: StorageKind) -> bool:
+    """Return whether the system itself does not report its snapshots to a run."""
+    if kind is StorageKind.LINSTOR:
+        return any(satellite.uses_api_tls for satellite in list_satellites(workload).values())
+    return kind is StorageKind.CLOUDNATIVEPG

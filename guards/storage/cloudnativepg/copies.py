@@ -12,13 +12,14 @@ from collections.abc import Collection, Iterator
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
 from guards.kube.api.client import Client
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy
-from guards.shared.storage import StorageEntry
+from guards.shared.storage import Disks, StorageEntry
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, PostgresState
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.cloudnativepg.profile import HIBERNATION
 from guards.storage.cloudnativepg.rules import find_instances_on_node
 from guards.storage.copies import NodeHold, ReplicaShortage, StorageReport
 from guards.storage.local_volumes import LocalVolume
+from guards.storage.snapshots import hold_for_snapshot, read_volume_snapshots
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
@@ -33,7 +34,10 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
 
     covered_claims = frozenset(str(claim) for claim in state.claims if state.cluster_of(claim))
     node_holds = (*find_last_copies(state, volumes), *_find_blocked_drains(state, volumes))
-    data_nodes = frozenset(local.node_name for local in volumes if local.volume.claim_key in covered_claims)
+    covered_volumes = [local for local in volumes if local.volume.claim_key in covered_claims]
+    if entry.disks is Disks.WIPED:
+        node_holds += tuple(_find_snapshots(reader, covered_volumes))
+    data_nodes = frozenset(local.node_name for local in covered_volumes)
     return StorageReport(
         covered_claim_names=covered_claims,
         node_holds=node_holds,
@@ -41,6 +45,16 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         replica_shortages=tuple(_find_shortages(state)),
         data_node_names=data_nodes,
     )
+
+
+def _find_snapshots(reader: Client, volumes: Collection[LocalVolume]) -> Iterator[NodeHold]:
+    """Yield the snapshots of these volumes. A node-local driver keeps them on the same disk, and no clone has them."""
+    node_by_source = {(local.volume.source.driver, local.volume.source.handle): local.node_name for local in volumes}
+    if not any(handle for _, handle in node_by_source):  # only a CSI volume has one, and can have snapshots
+        return
+    for snapshot in read_volume_snapshots(reader):
+        if node_name := node_by_source.get((snapshot.driver, snapshot.volume_handle)):
+            yield from hold_for_snapshot(snapshot, [node_name])
 
 
 def find_last_copies(state: PostgresState, volumes: Collection[LocalVolume]) -> Iterator[NodeHold]:

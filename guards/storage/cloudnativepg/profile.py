@@ -11,7 +11,8 @@ from guards.shared.workload_access import (
     EXTERNAL_CEPH_ACCESS,
     HEARTBEAT_ACCESS,
     KUBECONFIGS_SECRET,
-    LOCAL_VOLUME_ACCESS,
+    SNAPSHOT_ACCESS,
+    VOLUME_ACCESS,
     AccessRule,
 )
 from guards.storage.profile import StepProfile, StorageProfile
@@ -81,12 +82,12 @@ def profile(entry: StorageEntry) -> StorageProfile:
 def _read_access_rules(entry: StorageEntry) -> tuple[AccessRule, ...]:
     """Return the permissions that the read-only account needs for this entry."""
     namespace = entry.namespace
-    rules = [*LOCAL_VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS]
+    rules = [*VOLUME_ACCESS, *EXTERNAL_CEPH_ACCESS]
     rules.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
     if namespace:
         rules.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))
     if entry.disks is Disks.WIPED:
-        rules.extend(HEARTBEAT_ACCESS)
+        rules.extend((*HEARTBEAT_ACCESS, *SNAPSHOT_ACCESS))
         rules.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
     return tuple(rules)
 

@@ -16,7 +16,7 @@ from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
 from guards.storage.copies import HostWipe, NodeHold
 from guards.storage.linstor import holds
-from guards.storage.linstor.copies import read_snapshots
+from guards.storage.linstor.copies import find_unseen_snapshots, read_snapshots
 
 
 def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
@@ -31,6 +31,7 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> Ite
     for snapshot in read_snapshots(reader, state):
         if remaining_nodes.isdisjoint(snapshot.nodes):
             yield holds.make_snapshot_hold(state, snapshot, wipe.node_name)
+    yield from (hold for hold in find_unseen_snapshots(reader, state) if hold.node_name == wipe.node_name)
 
 
 def _survives_wipe(volume: Volume, wipe: HostWipe) -> bool:

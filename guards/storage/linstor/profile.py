@@ -7,7 +7,7 @@ through the API server's service proxy.
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import LINSTOR_SERVICE, Check, LinstorCheck
 from guards.shared.storage import StorageEntry
-from guards.shared.workload_access import KUBECONFIGS_SECRET, STORAGE_CLASS_ACCESS, AccessRule
+from guards.shared.workload_access import KUBECONFIGS_SECRET, SNAPSHOT_ACCESS, STORAGE_CLASS_ACCESS, AccessRule
 from guards.storage.profile import StepProfile, StorageProfile
 
 _PROXY_ACCESS_WARNING = (
@@ -39,7 +39,8 @@ def profile(entry: StorageEntry) -> StorageProfile:
             ),
             AccessRule(group="piraeus.io", resources=("linstorsatellites",), verbs=("list",)),
             AccessRule(group="", resources=("nodes", "persistentvolumes"), verbs=("list",)),
-            # Only `apiTLS` needs these two.
+            # Only `apiTLS` needs these three.
+            *SNAPSHOT_ACCESS,
             *STORAGE_CLASS_ACCESS,
             AccessRule(group="piraeus.io", resources=("linstorclusters",), verbs=("list",)),
         ),

@@ -55,7 +55,7 @@ def find_setup_holds(state: LinstorState, disks: Disks) -> Iterator[NodeHold]:
 def find_warnings(state: LinstorState, disks: Disks, *, has_snapshots: bool) -> Iterator[tuple[str, str]]:
     """Yield the name and the text of each risk that is reported, but holds no machine."""
     if state.is_from_metrics:
-        unchecked = "DRBD's connections, settings made in LINSTOR itself, and snapshots, which a wipe can destroy"
+        unchecked = "DRBD's connections, and settings made in LINSTOR itself"
         yield "linstor/api-tls", f"with apiTLS, only LINSTOR's metrics can be read. Not checked: {unchecked}"
 
     policies = {_deletion_policy(node) for node in state.nodes.values() if node.pools and node.has_kubernetes_node}

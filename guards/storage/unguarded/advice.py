@@ -15,7 +15,9 @@ import shlex
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
-from guards.storage.unguarded.drivers import DataLocation
+from guards.storage.copies import NodeHold
+from guards.storage.unguarded.drivers import DataLocation, Replicas
+from guards.storage.unguarded.host_paths import HOST_PATH_SELECTOR, Evidence, HostPathData
 from guards.storage.unguarded.model import BoundVolume, StorageQuestion
 from guards.storage.unguarded.policy import CLAIM_WAIVER_PREFIX, UNGUARDED_RULE, VolumePolicy, VolumeSelector
 
@@ -44,7 +46,7 @@ def describe_question(question: StorageQuestion) -> str:
         example = f"the one for {example}" if question.volumes[0].volume.claim_key else example
         subject = f"the unbound volumes of {_describe_selector(question.selector)}, such as {example},"
     if question.is_count_unknown:
-        cause = "no StorageClass from the time of their creation gives the number"
+        cause = "neither they nor a StorageClass from the time of their creation show the number"
         return f"{subject} may have one replica, which the check cannot guard: {cause}"
     if question.is_single_replica and question.is_retained:
         return f"{subject} have one replica, and no application keeps copies of them"
@@ -88,10 +90,47 @@ def question_remedies(question: StorageQuestion, policy: VolumePolicy) -> tuple[
     if question.is_count_unknown:
         waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(Remedy(f"if each of them has several replicas, {waive}", loss=Risk.DATA))
+    elif waivers := _replica_count_waivers(question):
+        condition = "with that check, if each volume has several replicas, which a run cannot see"
+        remedies.append(Remedy(f"{condition}, also {_waiver_instruction(', '.join(waivers))}", loss=Risk.DATA))
     if question.is_node_local:  # this waiver loses no data, because the rule `local-volume` still holds each machine
         waive = _waiver_instruction(f"{UNGUARDED_RULE}/{question.waiver_name}")
         remedies.append(safe_remedy(f"to wait only at the machines that have them, and move the data, {waive}"))
     remedies += [Remedy(text, loss=Risk.DATA) for text in _data_loss_options(question)]
+    return tuple(remedies)
+
+
+def _replica_count_waivers(question: StorageQuestion) -> list[str]:
+    """Return the waivers that a check for the whole driver would need, so that the user is not asked a second time."""
+    if question.selector.storage_class is not None:
+        return []
+    uncounted = [bound.class_selector for bound in question.volumes if bound.replicas is Replicas.UNKNOWN]
+    names = {printable(storage_class or driver or "", _MAX_NAME_LENGTH) for driver, storage_class in uncounted}
+    return [f"{UNGUARDED_RULE}/{name}/replica-count" for name in sorted(names)[:_MAX_NAMED_CLAIMS]]
+
+
+def host_path_hold(data: HostPathData) -> NodeHold:
+    """Return the hold on a Node that may have an application's data in a `hostPath`."""
+    directory = f"the hostPath {printable(data.path, _MAX_NAME_LENGTH)} on Node {data.node_name}"
+    match data.evidence:
+        case Evidence.POD:
+            fact = f"can write to {directory}"
+        case Evidence.PINNED | Evidence.UNPLACED:
+            fact = f"does not run, but may have data in {directory}"
+        case Evidence.LEFT:
+            fact = f"may have left data in {directory}"
+    text = f"{printable(data.description, _MAX_CLAIM_LENGTH)} {fact}, and nothing accounts for that data"
+    return NodeHold(data.node_name, data.key, text, remedies=_host_path_remedies(data), rule="local-volume")
+
+
+def _host_path_remedies(data: HostPathData) -> tuple[Remedy, ...]:
+    if data.evidence is Evidence.LEFT:
+        return (safe_remedy(f"copy any data that you need off Node {data.node_name}, before you waive it"),)
+    remedies = [safe_remedy("move the data to a PersistentVolume that survives a wipe, and remove the hostPath")]
+    if data.evidence is Evidence.UNPLACED:
+        remedies.append(safe_remedy("to wait only at the Node that has the data, select it with a nodeSelector"))
+    add_line = _line_instruction(HOST_PATH_SELECTOR, "check: NAME")
+    remedies.append(safe_remedy(f"if your check NAME waits for the copies of every such hostPath, {add_line}"))
     return tuple(remedies)
 
 
@@ -100,7 +139,7 @@ def describe_local_volume(bound: BoundVolume, node: str) -> str:
     place = "is tied to" if bound.can_be_external else "is on a disk of"
     subject = f"claim {bound.volume.claim_key}"
     if bound.volume.is_retained:
-        state = f"is retained for {subject}" if bound.volume.claim_key else "has had a claim"
+        state = f"is retained for {subject}" if bound.volume.claim_key else "may have data"
         subject = f"the unbound volume {bound.volume.name}, which {state},"
     return f"{subject} {place} Node {node}, and no storage entry covers it"
 

@@ -257,8 +257,7 @@ def _is_unprotected_single_replica(bound: BoundVolume, declaration: VolumeDeclar
     """
     if declaration is None or not declaration.check:
         return False
-    has_one_replica = bound.replicas is not Replicas.SEVERAL or bound.backend.never_replicates
-    return has_one_replica and (declaration.storage_class is None or bound.volume.is_retained)
+    return bound.replicas is not Replicas.SEVERAL and (declaration.storage_class is None or bound.volume.is_retained)
 
 
 def find_system_questions(

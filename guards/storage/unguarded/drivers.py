@@ -59,9 +59,8 @@ class Replicas(Enum):
 
     ONE = auto()
     SEVERAL = auto()
-    """Also assumed for a driver that shows the number nowhere."""
     UNKNOWN = auto()
-    """Only its StorageClass could show the number, and does not."""
+    """Neither it nor its StorageClass shows the number, as for Ceph, which has it on the pool."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,10 +81,6 @@ class StorageBackend:
     def is_known_to_replicate(self) -> bool:
         """Whether it is known to spread data over several machines."""
         return self.storage_kind is not None or self.driver in _REPLICATING_DRIVERS
-
-    @property
-    def never_replicates(self) -> bool:
-        return self.driver in _NODE_LOCAL_DRIVERS or self.driver in _PATH_DRIVERS
 
     def can_be_external(self, *, is_pinned: bool = False) -> bool:
         """Return whether the data could be outside the machines, so that `data: external` is worth offering.
@@ -130,10 +125,10 @@ def identify_backend(source: VolumeSource, node_addresses: Set[str], cephs: Ceph
 def count_replicas(volume: Volume, storage_classes: Mapping[str, Object]) -> Replicas:
     """Return what a volume and its class show of its replicas."""
     driver = volume.source.driver
-    if volume.source.has_one_replica:
+    if volume.source.replica_count == 1 or driver in _NODE_LOCAL_DRIVERS | _PATH_DRIVERS:
         return Replicas.ONE
     if driver not in COUNTED_BY_CLASS:
-        return Replicas.SEVERAL
+        return Replicas.SEVERAL if volume.source.replica_count else Replicas.UNKNOWN
 
     storage_class = storage_classes.get(volume.storage_class, {})
     if get_str(storage_class, "provisioner") != driver:

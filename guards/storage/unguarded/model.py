@@ -23,7 +23,7 @@ class BoundVolume:
     node_names: frozenset[str] = frozenset()  # the Nodes that have a node-local volume; empty for any other volume
     is_on_existing_node: bool = False
     """Whether one of those Nodes exists. Otherwise `node_names` is a guess, and any machine may have the data."""
-    replicas: Replicas = Replicas.SEVERAL
+    replicas: Replicas = Replicas.UNKNOWN
     is_superseded: bool = False
     """Whether it is retained, and a new claim with the name of its old one has another volume."""
 

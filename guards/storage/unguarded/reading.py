@@ -8,11 +8,12 @@ A system can have data without any PersistentVolume, such as the buckets of a Ce
 custom resources.
 
 In all functions, `policy` is what rollout.yaml states, and `covered` has the claims, as `NAMESPACE/NAME`, whose
-node-local volumes a `storage` entry looks after.
+node-local volumes a `storage` entry looks after. `mounts`, from `read_host_paths`, saves a second list of the pods.
 """
 
 from collections.abc import Collection, Set
 from dataclasses import dataclass, replace
+from functools import partial
 
 from guards.checks.linstor.storage_classes import STORAGE_CLASS
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE, Kind
@@ -22,7 +23,14 @@ from guards.kube.fields import get_bool, get_str
 from guards.kube.ports import Object
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
 from guards.storage.affinity import Node
-from guards.storage.local_volumes import LocalVolume, nodes_by_volume, read_ephemeral_claims, read_local_volumes
+from guards.storage.local_volumes import (
+    ClaimMounts,
+    LocalVolume,
+    nodes_by_volume,
+    parse_claim_mounts,
+    read_ephemeral_claims,
+    read_local_volumes,
+)
 from guards.storage.rook.objects import CEPH_CLUSTER
 from guards.storage.unguarded.decision import classify_volumes, find_system_questions
 from guards.storage.unguarded.drivers import (
@@ -35,7 +43,9 @@ from guards.storage.unguarded.drivers import (
     identify_backend,
     is_ceph,
 )
+from guards.storage.unguarded.host_paths import HostPathInventory, parse_node_access
 from guards.storage.unguarded.model import BoundVolume, UnguardedVolumes
+from guards.storage.unguarded.mounts import parse_pod, parse_template
 from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.volumes import NODE, POD, VOLUME, read_node, read_volume
 
@@ -48,6 +58,7 @@ MARKER_KINDS = {
 """The kind whose objects show that a system is in use. Its CRD alone is often a leftover."""
 _SYSTEMS_ON_DISKS = (StorageKind.ROOK, StorageKind.LONGHORN, StorageKind.LINSTOR)
 """The systems that can have data outside their volumes. CloudNativePG has none."""
+_TEMPLATE_KINDS = tuple(Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in ("Deployment", "StatefulSet"))
 _SATELLITE_SELECTOR = "app.kubernetes.io/component=linstor-satellite"
 _NO_NAMESPACE = ""  # what `namespace_with_data` returns for an external Ceph, and for a cluster-scoped object
 
@@ -67,18 +78,22 @@ class StorageInventory:
         return replace(result, questions=(*result.questions, *questions_about_systems))
 
 
-def read_unguarded(reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset()) -> UnguardedVolumes:
+def read_unguarded(
+    reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset(), mounts: ClaimMounts | None = None
+) -> UnguardedVolumes:
     """Read the cluster, and return the volumes and systems that nothing accounts for. Raises KubeError."""
-    return read_inventory(reader, policy, covered).find_unguarded(policy, covered)
+    return read_inventory(reader, policy, covered, mounts).find_unguarded(policy, covered)
 
 
-def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset()) -> StorageInventory:
+def read_inventory(
+    reader: Client, policy: VolumePolicy, covered: Set[str] = frozenset(), mounts: ClaimMounts | None = None
+) -> StorageInventory:
     """Read the bound and the retained volumes, and the storage systems. Raises KubeError.
 
     Ephemeral volumes are left out, because they are deleted with their pod anyway. Recognizing them takes a list of all
     claims. If everything is accounted for, that request is skipped, and the inventory is empty.
     """
-    volumes = _read_bound_volumes(reader)
+    volumes = _read_bound_volumes(reader, mounts)
     systems = _find_undeclared_systems(reader, policy) if policy.guards_all_volumes else []
     nothing_unguarded = UnguardedVolumes()
     if not systems and classify_volumes(volumes, policy, covered) == nothing_unguarded:
@@ -87,6 +102,17 @@ def read_inventory(reader: Client, policy: VolumePolicy, covered: Set[str] = fro
     ephemeral_uids = read_ephemeral_claims(reader)
     persistent_volumes = [bound for bound in volumes if bound.volume.claim_uid not in ephemeral_uids]
     return StorageInventory(persistent_volumes, systems)
+
+
+def read_host_paths(reader: Client) -> HostPathInventory:
+    """Read the pods and templates that can keep data in a `hostPath`. Raises KubeError."""
+    pods = reader.list(POD, CLUSTER_WIDE, ANY_LABELS, lambda pod: (parse_pod(pod), parse_claim_mounts(pod)))
+    users = [user for user, _ in pods if user]
+    for kind in _TEMPLATE_KINDS:
+        users += reader.list(kind, CLUSTER_WIDE, ANY_LABELS, partial(parse_template, kind.name))
+    has_paths = any(user.paths for user in users)
+    nodes = reader.list(NODE, CLUSTER_WIDE, ANY_LABELS, parse_node_access) if has_paths else []
+    return HostPathInventory(users, nodes, claim_mounts=[mount for _, mounts in pods for mount in mounts])
 
 
 def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None) -> list[LocalVolume]:
@@ -108,7 +134,7 @@ def read_volumes_on_disks(reader: Client, nodes: Collection[Node] | None = None)
     return volumes_on_disks
 
 
-def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
+def _read_bound_volumes(reader: Client, mounts: ClaimMounts | None) -> list[BoundVolume]:
     """Return each bound or retained PersistentVolume with its storage backend and, if it is node-local, its Nodes."""
     volumes = reader.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
     volumes = [volume for volume in volumes if volume.is_bound or volume.is_retained]
@@ -123,7 +149,7 @@ def _read_bound_volumes(reader: Client) -> list[BoundVolume]:
     ceph_locations = CephLocations()
     if any(is_ceph(volume.source) for volume in volumes):
         ceph_locations = _read_ceph_locations(reader)
-    volume_nodes = nodes_by_volume(reader, volumes, nodes)
+    volume_nodes = nodes_by_volume(reader, volumes, nodes, mounts)
     node_names = {node.name for node in nodes}
     needs_classes = any(volume.source.driver in COUNTED_BY_CLASS for volume in volumes)
     storage_classes = _read_storage_classes(reader) if needs_classes else {}

@@ -69,6 +69,16 @@ def test_class_gives_the_replicas_of_other_drivers_that_do_not_copy_it(world, dr
         assert waits(VolumeDeclaration(driver, check="copies"), **CHECKED) == expected
 
 
+@pytest.mark.parametrize("state", [ALL, {}], ids=["allVolumes", "localVolumes"])
+@pytest.mark.parametrize("driver", ["jiva.csi.openebs.io", LONGHORN, "rook-ceph.rbd.csi.ceph.com", "csi.example.org"])
+def test_count_that_shows_nowhere_is_unknown_and_its_waiver_is_printed_with_the_check(world, driver, state):
+    world.claim("data", csi(driver) | FAST)
+    assert UNKNOWN[0] in advice(**ALL)
+    of_driver = VolumeDeclaration(driver, check="copies")
+    assert waits(of_driver, **CHECKED, **state) == UNKNOWN
+    assert waits(of_driver, waive=UNKNOWN[0], **CHECKED, **state) == []
+
+
 def test_mayastor_has_one_replica_by_default(world):
     world.claim("data", csi("io.openebs.csi-mayastor", protocol="nvmf") | FAST)
     assert waits(VolumeDeclaration("io.openebs.csi-mayastor", check="copies"), **CHECKED) == SINGLE
@@ -187,15 +197,31 @@ def test_retained_volume_still_holds_after_its_claim_ref_is_removed(world, annot
 @pytest.mark.parametrize(
     ("annotations", "available_since", "policy"),
     [
-        ({}, "00:00:02", "Retain"),
-        ({}, "", "Retain"),
         ({PROVISIONED_BY: "local-volume-provisioner-node-w-1"}, "00:00:02", "Retain"),
         ({PROVISIONED_BY: "topolvm.io"}, "09:00:00", "Delete"),
     ],
-    ids=["spare", "spare without a time", "discovered disk", "not retained"],
+    ids=["discovered disk", "not retained"],
 )
 def test_volume_without_a_claim_holds_nothing_if_it_is_unused_or_not_kept(world, annotations, available_since, policy):
     offer(world, annotations, available_since, policy)
+    assert waits(**ALL) == []
+
+
+@pytest.mark.parametrize("policy", ["Retain", "Delete"])
+@pytest.mark.parametrize(
+    ("spec", "state"),
+    [(None, {}), (LOCAL | on("node-w-1"), ALL), (LOCAL_PATH, ALL), (csi("zfs.csi.openebs.io") | on("node-w-1"), ALL)],
+    ids=["hostPath", "local", "unknown Node", "imported"],
+)
+def test_volume_that_a_person_has_made_may_have_files_before_its_first_claim(world, spec, state, policy):
+    offer(world, {}, policy=policy, spec=spec)
+    text = advice(**state)
+    assert "old-photos" in text
+    assert waits(waive=last_waiver(text), **state) == []
+
+
+def test_raw_device_without_a_claim_holds_nothing(world):
+    offer(world, {}, spec=LOCAL | on("node-w-1") | {"volumeMode": "Block"})
     assert waits(**ALL) == []
 
 

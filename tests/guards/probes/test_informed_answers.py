@@ -104,7 +104,6 @@ def test_pattern_for_drivers_waives_no_claim(world):
     ("driver", "attribute", "one", "more"),
     [
         (LONGHORN, "numberOfReplicas", "1", "2"),
-        (LONGHORN, "dataLocality", "strict-local", "best-effort"),
         ("io.openebs.csi-mayastor", "repl", "1", "3"),
         ("lvm.hwameistor.io", "replicaNumber", "1", "2"),
         ("csi.example.org", "replicaCount", "1", "10"),
@@ -169,12 +168,17 @@ def test_missing_right_to_look_for_a_storage_system_holds_every_machine(world, m
     assert "capi-rollout connect" in advice(**ALL)
 
 
+def test_strictly_local_volume_of_longhorn_has_one_replica(world):
+    world.claim("data", csi(LONGHORN, dataLocality="strict-local") | FAST)
+    assert waits(OF_LONGHORN, **CHECKED) == [f"{RULE}/fast/single-replica"]
+
+
 def test_missing_right_to_see_where_ceph_is_holds_a_rollout_with_a_ceph_volume(world, monkeypatch):
     world.add("pods", "operator", "rook-ceph", {"labels": {"app": "rook-ceph-operator"}})
     world.claim("data", csi(ROOK))
-    assert waits(**CHECKED) == []
+    assert waits(waive=f"{RULE}/{ROOK}") == []
     serve(world, monkeypatch, without=EXTERNAL_CEPH_ACCESS)
-    assert waits(**CHECKED) != []
+    assert waits(waive=f"{RULE}/{ROOK}") != []
 
 
 def test_systems_that_cannot_be_read_hold(world, monkeypatch):
@@ -193,7 +197,7 @@ def test_answer_for_cephs_volumes_does_not_give_up_its_other_data(world):
     assert waits(waive=f"{RULE}/{ROOK}", **ALL) == [f"{RULE}/system/rook/s3"]
     for line in (VolumeDeclaration(ROOK, data=Data.DISPOSABLE), VolumeDeclaration(ROOK, "fast", check="copies")):
         assert waits(line, **CHECKED, **ALL) == [f"{RULE}/system/rook/s3"]
-    assert waits(VolumeDeclaration(ROOK, check="copies"), **CHECKED, **ALL) == []
+    assert waits(VolumeDeclaration(ROOK, check="copies"), waive=f"{RULE}/fast/replica-count", **CHECKED, **ALL) == []
 
 
 def test_volume_that_the_rollout_does_not_reach_hides_no_system(world):

@@ -94,15 +94,15 @@ def test_identity_and_source_of_a_volume_are_read() -> None:
     item["metadata"] |= {"annotations": {"EXPORT_block": ""}, "deletionTimestamp": "2026-06-01T00:00:00Z"}
     volume = read_volume(item)
     assert (volume.name, volume.uid, volume.resource_version, volume.is_deleting) == ("pv-data", "uid-2", "1", True)
-    assert volume.source == VolumeSource("any", "nas", True, "ceph", "rook", has_one_replica=True)
+    assert volume.source == VolumeSource("any", "nas", True, "ceph", "rook", replica_count=1)
 
 
 @pytest.mark.parametrize(
-    ("attributes", "expected"), [({"dataLocality": "strict-local"}, True), ({"repl": "2", "other": "1"}, False)]
+    ("attributes", "expected"), [({"dataLocality": "strict-local"}, 1), ({"repl": "2", "other": "1"}, 2), ({}, None)]
 )
-def test_attributes_that_show_a_single_replica(attributes: dict, expected: bool) -> None:
+def test_attributes_show_the_replica_count(attributes: dict, expected: int | None) -> None:
     item = World([]).add(VOLUMES, "pv", spec={"csi": {"volumeAttributes": attributes}})
-    assert read_volume(item).source.has_one_replica is expected
+    assert read_volume(item).source.replica_count == expected
 
 
 def test_addresses_of_a_node_are_read() -> None:

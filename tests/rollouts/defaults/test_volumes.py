@@ -18,7 +18,8 @@ pytestmark = pytest.mark.thorough
 
 RULE, DRIVER = "unguarded-volume", "driver.longhorn.io"
 ALL, LOCAL = {"allVolumes": True}, {"localVolumes": True}
-LONGHORN, UNKNOWN = {"csi": {"driver": DRIVER}}, {"csi": {"driver": "csi.example.org"}}
+LONGHORN = {"csi": {"driver": DRIVER, "volumeAttributes": {"numberOfReplicas": "3"}}}
+UNKNOWN = {"csi": {"driver": "csi.example.org"}}
 CHECKS = [{"name": "copies", "prometheus": {"url": "https://prometheus.invalid", "query": "up == bool 1"}}]
 
 

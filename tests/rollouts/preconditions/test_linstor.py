@@ -123,15 +123,22 @@ def test_api_tls_with_replicas_on_the_control_plane_keeps_every_volume(api):
         api.linstor.volume(f"on-{name}", name, CP[number - 1])
     lab = OnLinstor(api, "cp", "w")
     lab.pools_with_disks = ("cp", "w")
-    lab.roll().succeeded()
+    lab.roll(waive="last-copy/snapshot/linstor").succeeded()
     assert lab.removed == CP + WORKERS
     assert lab.fewest_copies == 1
     assert {len(api.linstor.copies(name)) for name in api.linstor.volumes} == {2}
     assert lab.urgent == []
 
 
-@pytest.mark.parametrize(("waive", "removed"), [("", []), ("storage-setup/apps/data-0", ["w-1"])])
-def test_unknown_count_holds_a_worker_until_it_is_waived(api, waive, removed):
+@pytest.mark.parametrize(
+    ("waive", "removed"),
+    [
+        ("last-copy/snapshot/linstor", []),
+        ("storage-setup/apps/data-0", []),
+        ("last-copy/snapshot/linstor,storage-setup/apps/data-0", ["w-1"]),
+    ],
+)
+def test_unknown_count_and_unseen_snapshots_hold_a_worker_until_they_are_waived(api, waive, removed):
     api.linstor.require_tls()
     api.linstor.volumes["data-0"].has_class = False
     lab = OnLinstor(api, "w")

@@ -152,13 +152,13 @@ def nothing(_linstor: Linstor) -> None:
     pass
 
 
-def follow_to_the_end(lab: Operated, expected: list[str]) -> None:
+def follow_to_the_end(lab: Operated, expected: list[str], waive: str = "") -> None:
     def read_the_pages() -> None:
         assert lab.removed == [], "nothing was held"
         lab.follow(" ".join(page.text for page in lab.urgent))
 
     lab.after(90, read_the_pages)
-    lab.roll(3600, pollInterval="2m").succeeded()
+    lab.roll(3600, pollInterval="2m", waive=waive).succeeded()
     assert lab.removed == expected
     assert lab.fewest_copies >= 1
     assert min(len(lab.linstor.copies(name)) for name in lab.linstor.volumes) >= 2
@@ -176,7 +176,7 @@ def test_printed_remedy_leads_to_a_finished_rollout(api, prepare: Callable[[Lins
     prepare(api.linstor)
     if has_tls:
         api.linstor.require_tls()
-    follow_to_the_end(Operated(api, "w"), WORKERS)
+    follow_to_the_end(Operated(api, "w"), WORKERS, waive="last-copy/snapshot/linstor")
 
 
 @pytest.mark.parametrize(

@@ -107,7 +107,7 @@ def test_plan_lists_every_machine_that_will_be_held_and_refuses_nothing(monkeypa
     assert [each for each in insights if each.level == "error"] == []
 
 
-LONGHORN = {"csi": {"driver": "driver.longhorn.io"}}
+LONGHORN = {"csi": {"driver": "driver.longhorn.io", "volumeAttributes": {"numberOfReplicas": "3"}}}
 
 
 def test_a_replicated_volume_without_an_entry_holds_the_first_machine_and_pages_once(monkeypatch):

@@ -144,7 +144,7 @@ class Installation(Management):
 
 
 KINDS = (
-    *("Namespace", "ServiceAccount", "Secret", "ConfigMap", "Pod", "Deployment", "Node"),
+    *("Namespace", "ServiceAccount", "Secret", "ConfigMap", "Pod", "Deployment", "StatefulSet", "Node"),
     *("Workflow", "WorkflowTemplate", "Sensor", "EventSource", "EventBus"),
     *("PersistentVolume", "PersistentVolumeClaim", "ValidatingAdmissionPolicyBinding"),
 )

@@ -22,7 +22,7 @@ PATH = re.compile(
 BUILT_IN = {
     "": ("v1", "Namespace Node ConfigMap Secret Service ServiceAccount Pod PersistentVolume PersistentVolumeClaim"),
     "rbac.authorization.k8s.io": ("v1", "Role RoleBinding ClusterRole ClusterRoleBinding"),
-    "apps": ("v1", "DaemonSet"),
+    "apps": ("v1", "DaemonSet Deployment StatefulSet"),
     "networking.k8s.io": ("v1", "NetworkPolicy"),
     "scheduling.k8s.io": ("v1", "PriorityClass"),
     "coordination.k8s.io": ("v1", "Lease"),

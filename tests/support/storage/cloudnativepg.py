@@ -19,6 +19,8 @@ from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.shared.workload_access import (
     DISRUPTION_BUDGET_ACCESS,
     EXTERNAL_CEPH_ACCESS,
+    LOCAL_VOLUME_ACCESS,
+    SNAPSHOT_ACCESS,
     STORAGE_CLASS_ACCESS,
     STORAGE_SYSTEM_ACCESS,
     AccessRule,
@@ -182,6 +184,8 @@ class Account:
 def serve(world: World, monkeypatch: pytest.MonkeyPatch, *, without: Collection[AccessRule] = ()) -> World:
     grants = (
         *profile(KEPT).read_access_rules,
+        *LOCAL_VOLUME_ACCESS,
+        *SNAPSHOT_ACCESS,
         *DISRUPTION_BUDGET_ACCESS,
         *EXTERNAL_CEPH_ACCESS,
         *STORAGE_SYSTEM_ACCESS,

@@ -105,6 +105,7 @@ class Linstor:
         self.nodes: dict[str, Node] = {}
         self.volumes: dict[str, Volume] = {}
         self.props: dict[str, str] = {}
+        self.snapshot_contents: list[Json] | None = None  # None without the CRD of VolumeSnapshotContents
         self.cluster_ref: Json = {"name": "linstorcluster"}
         for name in nodes:
             self.join(name)

@@ -65,7 +65,9 @@ class LinstorApi(FakeApi):
         return self.linstor.get(path)
 
     def _objects(self, path: str) -> tuple[int, Any]:
-        if path in ("/apis/piraeus.io", "/apis/storage.k8s.io"):
+        contents, snapshots = self.linstor.snapshot_contents, "snapshot.storage.k8s.io"
+        has_snapshots = path == f"/apis/{snapshots}" and contents is not None
+        if has_snapshots or path in ("/apis/piraeus.io", "/apis/storage.k8s.io"):
             return 200, {"apiVersion": "v1", "kind": "APIGroup", "versions": [{"version": "v1"}]}
         lists = {
             "/api/v1/nodes": ("", "Node", self.linstor.kubernetes_nodes),
@@ -73,6 +75,7 @@ class LinstorApi(FakeApi):
             "/apis/piraeus.io/v1/linstorsatellites": ("piraeus.io", "LinstorSatellite", self.linstor.satellites),
             "/apis/piraeus.io/v1/linstorclusters": ("piraeus.io", "LinstorCluster", self.linstor.clusters),
             "/apis/storage.k8s.io/v1/storageclasses": ("storage.k8s.io", "StorageClass", self.linstor.storage_classes),
+            f"/apis/{snapshots}/v1/volumesnapshotcontents": (snapshots, "VolumeSnapshotContent", lambda: contents),
         }
         parent, _, name = path.rpartition("/")
         if path not in lists and parent not in lists:

@@ -55,7 +55,7 @@ def test_what_does_not_use_this_clusters_accounts_adds_no_right(keys: dict[str, 
 def test_preconditions_get_their_reads() -> None:
     budgets = rights(preconditions={"disruptionBudgets": {"secret": "capi-rollout-kubeconfigs"}})[READER_ACCOUNT]
     assert "list poddisruptionbudgets.policy in the whole cluster" in budgets
-    assert "persistentvolumes" in rights(preconditions={"localVolumes": True})[READER_ACCOUNT][-1]
+    assert "persistentvolumes" in " ".join(rights(preconditions={"localVolumes": True})[READER_ACCOUNT])
 
 
 def test_file_without_preconditions_gets_the_reads_of_them_all() -> None:

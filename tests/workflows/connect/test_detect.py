@@ -4,6 +4,7 @@ import json
 import re
 
 import pytest
+import yaml
 
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.profile import load_storage_profile
@@ -90,9 +91,23 @@ def test_local_volumes_are_named_with_the_key_that_protects_them(world: World) -
     world.workload.put(*local("files"))
     (note,) = notes(world)
     assert "shop/files" in note
-    assert note.endswith("remove preconditions.localVolumes: false")
+    assert "remove preconditions.localVolumes: false" in note
     world.configure(preconditions={"localVolumes": True})
-    assert "shop/files. Runs hold their machines" in notes(world)[0]
+    (note,) = notes(world)
+    assert "Runs hold" in note
+    assert "- local-volume/shop/files " in note
+
+
+def test_host_path_is_listed_with_the_waiver_that_accepts_it(world: World) -> None:
+    spec = {"nodeName": "host-1", "volumes": [{"name": "data", "hostPath": {"path": "/srv/films"}}]}
+    spec["containers"] = [{"volumeMounts": [{"name": "data"}]}]
+    world.workload.put(item("v1", "Pod", "shop/player", spec=spec))
+    world.configure(preconditions={"localVolumes": True})
+    (note,) = notes(world)
+    (waiver,) = yaml.safe_load(note.partition("\n")[2])
+    assert waiver == "local-volume/shop/player/srv/films"
+    world.configure(preconditions={"localVolumes": True, "waive": [waiver]})
+    assert notes(world) == []
 
 
 def test_what_could_not_be_read_is_said_and_hides_nothing_else(world: World) -> None:

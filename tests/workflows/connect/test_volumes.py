@@ -44,7 +44,8 @@ def test_a_printed_line_works_in_the_file_that_init_wrote(init, unguarded, choic
 
 
 def test_doctor_passes_no_volumes_unread_and_only_warns_where_a_run_does(world):
-    world.workload.put(volume("a", "driver.longhorn.io"))
+    replicated = {"driver": "driver.longhorn.io", "volumeAttributes": {"numberOfReplicas": "3"}}
+    world.workload.put(volume("a", csi=replicated))
     world.configure(preconditions={"localVolumes": True})
     assert doctor_row(world)["result"] == "unknown"
     world.connect()

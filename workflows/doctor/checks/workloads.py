@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.talos import TALOS
-from workflows.connect.volumes import VolumeSurvey, local_claims_note
+from workflows.connect.volumes import VolumeSurvey, machine_holds_note
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity, good, warning_row
 from workflows.plan.undrained import DRAIN_HOOK_DOCS, ControlPlaneWorkloads
@@ -65,8 +65,8 @@ def _report_survey(cluster: str, survey: VolumeSurvey) -> Iterator[ResultRow]:
         severity = Severity.BAD if question.blocks_runs else Severity.UNKNOWN
         fix = f"{alternatives};\nthen run `capi-rollout install`"
         yield ResultRow(severity, f"{cluster}: {question.message}", fix)
-    if survey.local_volume_claims:
-        yield warning_row(f"{cluster}: {local_claims_note(survey.local_volume_claims, held=True)}")
+    if survey.machine_holds:
+        yield warning_row(f"{cluster}: {machine_holds_note(survey.machine_holds, held=True)}")
 
     is_empty = survey == VolumeSurvey()
     if is_empty:

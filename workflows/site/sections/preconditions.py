@@ -99,8 +99,9 @@ class Preconditions(ClusterPreconditions):
     use your own, name its Secret instead. The step pods must be able to reach the workload cluster.
     """
     local_volumes: bool = True
-    """Hold a machine that has a bound node-local volume which no `storage` entry covers. Also hold a rollout
-    for a known storage system on the machines that has neither an entry nor a check. Needs `connect`.
+    """Hold a machine that has a node-local volume which no `storage` entry covers, or an application's writable
+    `hostPath`. Also hold a rollout for a known storage system on the machines that has neither an entry nor a check.
+    Needs `connect`.
     """
     all_volumes: bool = True
     """Hold a rollout until `storage` or `volumes` accounts for every bound volume that is not known to be external.

@@ -5,9 +5,15 @@ import pytest
 from guards.storage.copies import HostWipe, find_wipe_losses
 from tests.support.storage.linstor import ERROR, Replica, diskless
 from tests.support.storage.linstor_api import WIPED
-from tests.support.storage.wipes import DEPARTED_AT, lost
+from tests.support.storage.wipes import DEPARTED_AT
+from tests.support.storage.wipes import lost as all_losses
 
 LATER = int(DEPARTED_AT.timestamp()) + 60
+
+
+def lost(*arguments) -> list[str]:
+    """Leave out the loss that `apiTLS` always reports, which `test_snapshots` covers."""
+    return [name for name in all_losses(*arguments) if name != "snapshot/linstor"]
 
 
 @pytest.mark.parametrize("tls", [{}, {"clientSecretName": "tls"}], ids=["API", "metrics"])

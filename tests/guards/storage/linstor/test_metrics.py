@@ -19,7 +19,9 @@ NO_BALANCING = {"BalanceResourcesEnabled": "false"}
 
 
 def holds(client, rule: str) -> set[str]:
-    return {f"{hold.node_name} {hold.waiver_name}" for hold in copies_of(WIPED, client).node_holds if hold.rule == rule}
+    """Return the holds of this rule, except the one that every Node with disks has under `apiTLS`."""
+    found = (hold for hold in copies_of(WIPED, client).node_holds if hold.waiver_name != "snapshot/linstor")
+    return {f"{hold.node_name} {hold.waiver_name}" for hold in found if hold.rule == rule}
 
 
 def verdict(client) -> tuple:
@@ -79,7 +81,8 @@ def test_healthy_cluster_passes_and_is_told_what_stays_unchecked(linstor, client
     assert "linstor/api-tls" not in dict(copies_of(WIPED, client).warnings)
     linstor.require_tls()
     copies = copies_of(WIPED, client)
-    assert (copies.covered_claim_names, copies.node_holds) == ({"apps/db"}, ())
+    assert copies.covered_claim_names == {"apps/db"}
+    assert {hold.waiver_name for hold in copies.node_holds} == {"snapshot/linstor"}
     assert "linstor/api-tls" in dict(copies.warnings)
     assert evaluate(read_state(client, NAMESPACE)).state is CheckState.PASSING
 

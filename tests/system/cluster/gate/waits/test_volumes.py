@@ -13,8 +13,8 @@ pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def connect(lab: Lab) -> None:
-    (grant,) = LOCAL_VOLUME_ACCESS
-    rights = f"--verb={','.join(grant.verbs)}", f"--resource={','.join(grant.resources)}"
+    resources = [f"{name}.{grant.group}".rstrip(".") for grant in LOCAL_VOLUME_ACCESS for name in grant.resources]
+    rights = "--verb=list", f"--resource={','.join(resources)}"
     binding = f"--clusterrole={lab.namespace}-volumes", f"--serviceaccount={lab.namespace}:reader"
     lab.kubectl("create", "serviceaccount", "reader")
     lab.kubectl("create", "clusterrole", f"{lab.namespace}-volumes", *rights)
