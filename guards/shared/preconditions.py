@@ -21,7 +21,8 @@ from guards.shared.values import FrozenMap
 _WAIVER = re.compile(r"(?P<rule>[a-z-]+)(?:/(?P<name>[-A-Za-z0-9._*/]{1,320}))?")
 _WORKLOAD_NAME = re.compile(
     r"""
-      (label|resource|taint)/.+       # label/KEY, resource/NAME or taint/KEY
+      (driver|label|resource|taint)/.+
+    | cordon
     | [-a-z0-9*]+/([-a-z0-9.*]|NODE)+ # NAMESPACE/NAME, where NODE stands for the old or the new Node
     | [^/]*\*[^/]*                    # one word with a *, which can also match the slash
     """,
@@ -101,7 +102,10 @@ def validate_waiver(text: str) -> str:
 
     name = match["name"]
     if match["rule"] == "workload" and name and not _WORKLOAD_NAME.fullmatch(name):
-        forms = "workload/NAMESPACE/NAME, workload/label/KEY, workload/taint/KEY or workload/resource/NAME"
+        forms = (
+            "workload/NAMESPACE/NAME, workload/cordon, workload/driver/NAME, "
+            "workload/label/KEY, workload/taint/KEY or workload/resource/NAME"
+        )
         raise ValueError(f"{text!r} can match nothing; write {forms}")
 
     namespace, _, test = (name or "").partition("/")

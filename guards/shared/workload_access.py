@@ -60,6 +60,8 @@ WORKLOAD_ACCESS = (
     *VOLUME_ACCESS,
     AccessRule("apps", ("daemonsets", "deployments", "statefulsets"), verbs=("list",)),
     AccessRule(_CORE_GROUP, ("events",), verbs=("list",)),
+    AccessRule("storage.k8s.io", ("csinodes",), verbs=("list",)),
+    AccessRule("resource.k8s.io", ("resourceclaims", "resourceslices"), verbs=("list",)),
 )
 """What `preconditions.workloads` needs."""
 NODE_TEST_ACCESS = (AccessRule(_CORE_GROUP, ("pods/log",), verbs=("get",), namespace=node_test.NAMESPACE),)

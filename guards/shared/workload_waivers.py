@@ -1,7 +1,7 @@
 """Match the waivers `workload/NAME`. The comparison, the survey and the node test all use `is_workload_waived`.
 
-A name is `NAMESPACE/NAME`, or one of `label/KEY`, `resource/NAME` and `taint/KEY`. If a workload is named after its
-Node, a waiver can have `NODE` for that part, so that it fits every machine.
+A name is `NAMESPACE/NAME`, or that of something that a Node has lost, such as `label/KEY`. If a workload is named after
+its Node, a waiver can have `NODE` for that part, so that it fits every machine.
 """
 
 import hashlib

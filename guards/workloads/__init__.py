@@ -5,6 +5,7 @@ Start with `baseline`, which says what is expected afterwards, and `comparison`,
 
 - `pods` decides whether a pod works, and `restarts` whether it is crashing. `controllers` and `needs` parse its owner,
   and what it needs from a Node.
+- `offers` compares the old and the new Node, and `demand` finds what the whole cluster needs from one.
 - `node_tests` reads the results of the node test, `outages` tells whether they are steady, and `node_verdicts` whether
   they count against a successor or the cluster.
 - `survey` finds what is broken in the whole cluster, `templates` what has been updated, and `surveyor` repeats both.

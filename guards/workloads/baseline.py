@@ -1,8 +1,8 @@
 """Read a Node's baseline: the workloads that work on it now, and so must work again after its replacement.
 
 Pods do not survive a drain, so the baseline lists their owners. For each owner it records how many pods are
-Ready, and which of the Node's labels and resources they need. It also has the Node's taints, and the node tests that
-it has passed.
+Ready, and which of the Node's labels and resources they need. It also has what the Node offers, and the node tests
+that it has passed.
 
 What is expected afterwards depends on the owner, and `Workload.required_ready_count` holds the number of pods:
 
@@ -19,6 +19,7 @@ from guards.core.workloads import STATIC_POD, Workload, WorkloadBaseline
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, Controller
 from guards.workloads.needs import HOSTNAME_LABEL, NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.node_tests import NodeTestReader
+from guards.workloads.offers import with_offer
 from guards.workloads.pods import Pod, controller_of_owner
 from guards.workloads.reader import WorkloadView, pods_of_controller, pods_of_controller_on, pods_of_owner
 
@@ -35,7 +36,7 @@ _MIN_READY_TIME = timedelta(seconds=10)
 def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool = False) -> WorkloadBaseline:
     """Return the Node's baseline, with the static pods and the DaemonSets first."""
     outcomes = NodeTestReader(view).read(node_name) if tests_nodes else {}
-    node = view.node(node_name)
+    node = view.with_drivers(view.node(node_name))
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = {}
     for pod in view.pods_on(node_name):
         if _is_reliably_ready(pod):
@@ -59,17 +60,16 @@ def read_node_baseline(view: WorkloadView, node_name: str, *, tests_nodes: bool 
         workloads_by_name.values(),
         key=lambda workload: (workload.kind != STATIC_POD, workload.kind != DAEMON_SET, str(workload)),
     )
-    return WorkloadBaseline(
+    baseline = WorkloadBaseline(
         node_name=node_name,
         hostname=node.hostname,
         read_at=view.now.replace(microsecond=0),
         workloads=tuple(workloads[:_MAX_WORKLOADS]),
         omitted_count=len(workloads[_MAX_WORKLOADS:]),
-        taints=node.repelling_taints,
-        served_load_balancers=node.serves_load_balancers,
         passed_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.works),
         flapping_tests=tuple(test.value for test, outcome in outcomes.items() if outcome.flaps),
     )
+    return with_offer(baseline, node)
 
 
 def _is_reliably_ready(pod: Pod) -> bool:

@@ -1,8 +1,8 @@
 """Compare the cluster with a baseline, and report what worked before a replacement and does not work now.
 
-The new Node itself can fail a node test that the old one passed, have a taint that the old one lacked, or be newly
-excluded from load balancers. A workload can regress in three ways: a DaemonSet or a static pod does not work on the new
-Node, a workload has fewer Ready pods than before, or the new Node lacks a label or resource that it needs.
+The new Node itself can fail a node test that the old one passed, or lack something that the old one offered (`offers`).
+A workload can regress in two ways: a DaemonSet or a static pod does not work on the new Node, or a workload has fewer
+Ready pods than before.
 
 A `Workload` is an entry of the baseline, and so describes the past. A `Controller` is the DaemonSet, Deployment or
 StatefulSet as it is now. The *successor* is the new Node.
@@ -11,14 +11,14 @@ StatefulSet as it is now. The *successor* is the new Node.
 
 1. Find its controller. If that is gone or served only the old Node, look for new ones that may have taken its place.
    One that an operator has left behind for a former Node stands for the successor's own, if there is any.
-2. Check that the successor has the labels and resources that the controller still needs.
-3. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
+2. Check its pods: the one on the successor for a DaemonSet, and otherwise how many work in the whole cluster.
 
 A static pod, and any other kind of owner, such as a Job, is judged without a `Controller`.
 """
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Set
+from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import islice
 
 from guards.core.workloads import (
@@ -34,9 +34,11 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads import messages
 from guards.workloads.claims import find_stranded_claims, find_unused_claims
 from guards.workloads.controllers import CONTROLLER_KINDS, DAEMON_SET, DEPLOYMENT, Controller
+from guards.workloads.demand import Need, read_cluster_needs
 from guards.workloads.needs import NodeCapabilities, NodeRequirements, label_key
 from guards.workloads.node_tests import NodeHistory
 from guards.workloads.node_verdicts import find_failed_tests
+from guards.workloads.offers import find_losses, predecessor_of
 from guards.workloads.pods import Pod
 from guards.workloads.reader import (
     WorkloadView,
@@ -56,6 +58,8 @@ class _Context:
     successor: NodeCapabilities
     policy: VolumePolicy
     failed_tests: list[Regression]
+    cluster_needs: Callable[[], Iterable[Need]]
+    controllers: dict[Workload, list[Controller]] = field(default_factory=dict)  # the cache of `_find_controllers`
 
     @property
     def node_names(self) -> tuple[str, ...]:
@@ -71,65 +75,117 @@ def find_regressions(
     comparison: BaselineComparison,
     policy: VolumePolicy,
     histories: dict[str, NodeHistory] | None = None,
+    cluster_needs: Callable[[], Iterable[Need]] | None = None,
 ) -> tuple[Regression, ...]:
     """Return the first regressions that are not waived, in the order of the baseline.
 
-    `histories` gains the results of the node test. Pass it again when the comparison is repeated.
+    `histories` gains the results of the node test. Pass it again when the comparison is repeated. `cluster_needs`
+    replaces the read of all pods and volumes, which is too slow to repeat that often.
     """
     successor = view.node(comparison.successor_node_name)
+    if comparison.baseline.driver_names:
+        successor = view.with_drivers(successor)
     failed_tests = find_failed_tests(view, comparison, policy.waivers, {} if histories is None else histories)
-    context = _Context(view, comparison.baseline, successor, policy, failed_tests)
-    return tuple(islice(_distinct_regressions(context), MAX_REGRESSIONS))
+    cluster_needs = cluster_needs or partial(read_cluster_needs, view)
+    context = _Context(view, comparison.baseline, successor, policy, failed_tests, cluster_needs)
+    return tuple(islice(_all_regressions(context), MAX_REGRESSIONS))
 
 
-def _distinct_regressions(context: _Context) -> Iterator[Regression]:
-    """Yield each regression once, unless it is waived. Several workloads can miss the same label."""
+def _all_regressions(context: _Context) -> Iterator[Regression]:
+    """Yield the regressions of the Node first, because they can be the cause of those of its workloads."""
+    yield from _distinct(context, context.failed_tests)
+    yield from _check_offer(context)
+    workloads = _unwaived_workloads(context)
+    yield from _distinct(context, (found for workload in workloads for found in _check_workload(context, workload)))
+
+
+def _distinct(context: _Context, regressions: Iterable[Regression]) -> Iterator[Regression]:
+    """Yield each regression once, unless it is waived."""
     reported = set()
-    for regression in _all_regressions(context):
+    for regression in regressions:
         name = for_any_node(regression.waiver_name, context.node_names)
         if name not in reported and not context.waives(regression.waiver_name):
             reported.add(name)
             yield replace(regression, waiver_name=name)
 
 
-def _all_regressions(context: _Context) -> Iterator[Regression]:
-    """Yield the regressions of the Node first, because they can be the cause of those of its workloads."""
-    yield from context.failed_tests
-    if context.baseline.taints is not None:
-        for taint in context.successor.repelling_taints:
-            if taint not in context.baseline.taints:
-                yield messages.new_taint_regression(context.successor, taint)
-        if context.baseline.served_load_balancers and not context.successor.serves_load_balancers:
-            yield messages.load_balancer_regression(context.successor)
+def _unwaived_workloads(context: _Context) -> list[Workload]:
+    return [each for each in context.baseline.workloads if not context.waives(f"{each.namespace}/{each.name}")]
 
-    for workload in context.baseline.workloads:
-        if not context.waives(f"{workload.namespace}/{workload.name}"):
-            yield from _check_workload(context, workload)
+
+def _check_offer(context: _Context) -> Iterator[Regression]:
+    """Yield a regression for each thing that the old Node offered and its successor does not, unless it is unused."""
+    successor = context.successor
+    losses = [loss for loss in find_losses(context.baseline, successor) if not context.waives(loss.name)]
+    yield from (messages.loss_regression(successor, loss) for loss in losses if loss.matters_if_unused)
+
+    undecided = {loss.name: loss for loss in losses if not loss.matters_if_unused}
+    for need, names in _unmet_needs(context, undecided.keys()):
+        for name in sorted(names & undecided.keys()):
+            if not context.waives(need.waiver_name):
+                yield messages.loss_regression(successor, undecided.pop(name), need.user)
+
+
+def _unmet_needs(context: _Context, wanted_names: Set[str]) -> Iterator[tuple[Need, set[str]]]:
+    """Yield each need with what the successor lacks for it. Nothing is read unless it can explain a wanted name."""
+    successor = context.successor
+    # The old Node's own workloads come first. Their pods may have no Node now, or have finished.
+    for workload in _unwaived_workloads(context):
+        if Need(str(workload), _recorded_requirements(workload)).unmet_names(successor) & wanted_names:
+            for requirements in _current_requirements(context, workload):
+                need = Need(str(workload), requirements)
+                yield need, need.unmet_names(successor)
+
+    if wanted_names and context.baseline.taints is not None:
+        predecessor = predecessor_of(context.baseline)
+        for need in context.cluster_needs():
+            yield need, need.unmet_names(successor, predecessor)
+
+
+def _recorded_requirements(workload: Workload) -> NodeRequirements:
+    return NodeRequirements(
+        mandatory_labels=frozenset(workload.required_node_labels),
+        resource_names=frozenset(workload.extended_resource_names),
+    )
+
+
+def _current_requirements(context: _Context, workload: Workload) -> Iterator[NodeRequirements]:
+    """Yield the requirements of the pod template, and then of each pod, since an admission webhook may add some."""
+    if workload.kind in CONTROLLER_KINDS:
+        for controller in _find_controllers(context, workload):
+            yield controller.node_requirements
+            # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
+            if controller.kind != DAEMON_SET:
+                yield from (pod.node_requirements for pod in pods_of_controller(context.view, controller))
+    elif _expects_ready_pods(workload):
+        yield from (pod.node_requirements for pod in _pods_of_other_owner(context, workload))
+    else:
+        yield _recorded_requirements(workload)  # a Job may have finished, but its next run needs the same
 
 
 def _check_workload(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of one workload in the baseline."""
     if workload.kind == STATIC_POD:
         yield from _check_static_pod(context, workload)
-        return
-    if workload.kind not in CONTROLLER_KINDS:
+    elif workload.kind not in CONTROLLER_KINDS:
         yield from _check_other_owner(context, workload)
-        return
+    else:
+        check = _check_daemon_set if workload.kind == DAEMON_SET else _check_replicas
+        for controller in _find_controllers(context, workload):
+            yield from check(context, workload, controller)
 
-    controller = context.view.controller(workload.kind, workload.namespace, workload.name)
-    candidates = [controller] if controller else []
-    if controller is None or _is_for_old_node_only(context, workload, controller):
-        candidates += _find_renamed_controllers(context, workload)
 
-    for found in candidates:
-        candidate = _in_place_of_a_leftover(context, found)
-        if candidate is None:
-            continue
-        yield from _check_node_requirements(context, workload, _current_requirements(context, candidate))
-        if candidate.kind == DAEMON_SET:
-            yield from _check_daemon_set(context, workload, candidate)
-        else:
-            yield from _check_replicas(context, workload, candidate)
+def _find_controllers(context: _Context, workload: Workload) -> list[Controller]:
+    """Return the workload's controller as it is now, or those that have taken its place."""
+    if workload not in context.controllers:
+        controller = context.view.controller(workload.kind, workload.namespace, workload.name)
+        candidates = [controller] if controller else []
+        if controller is None or _is_for_old_node_only(context, workload, controller):
+            candidates += _find_renamed_controllers(context, workload)
+        context.controllers[workload] = [
+            current for candidate in candidates if (current := _in_place_of_a_leftover(context, candidate))
+        ]
+    return context.controllers[workload]
 
 
 def _expects_ready_pods(workload: Workload) -> bool:
@@ -256,16 +312,9 @@ def _check_replicas(context: _Context, workload: Workload, controller: Controlle
 def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regression]:
     """Yield the regressions of an owner that the run knows only by its pods, such as a Job or a custom resource."""
     if not _expects_ready_pods(workload):
-        # A Job may have finished, but its next run needs the same labels and resources.
-        recorded = NodeRequirements(
-            mandatory_labels=frozenset(workload.required_node_labels),
-            resource_names=frozenset(workload.extended_resource_names),
-        )
-        yield from _check_node_requirements(context, workload, [recorded])
         return
 
-    pods = pods_of_owner(context.view, workload.kind, workload.namespace, workload.name, workload.pod_selector)
-    yield from _check_node_requirements(context, workload, [pod.node_requirements for pod in pods])
+    pods = _pods_of_other_owner(context, workload)
     broken_pods = [pod for pod in pods if not pod.is_healthy]
     ready_count = len(pods) - len(broken_pods)
     if ready_count >= workload.required_ready_count:
@@ -277,6 +326,10 @@ def _check_other_owner(context: _Context, workload: Workload) -> Iterator[Regres
         yield _report_broken_pod(context, workload, problem, broken_pods)
     elif unused_claims := find_unused_claims(context.view, workload):
         yield messages.unused_claim_regression(workload, problem, unused_claims[0])
+
+
+def _pods_of_other_owner(context: _Context, workload: Workload) -> list[Pod]:
+    return pods_of_owner(context.view, workload.kind, workload.namespace, workload.name, workload.pod_selector)
 
 
 def _report_node_pod(context: _Context, owner: Workload | Controller, pod: Pod) -> Regression:
@@ -295,37 +348,3 @@ def _report_broken_pod(
     pod = min(suspects, key=lambda pod: pod.name)
     claims = find_stranded_claims(context.view, context.baseline, context.successor, pod, context.policy)
     return messages.broken_pod_regression(owner, problem, context.view.with_latest_event(pod), claims)
-
-
-def _current_requirements(context: _Context, controller: Controller) -> Iterator[NodeRequirements]:
-    """Yield the requirements of the pod template, and then of each pod, since an admission webhook may add some."""
-    yield controller.node_requirements
-    # A DaemonSet can have too many pods to list, and its pod on the successor is checked anyway.
-    if controller.kind != DAEMON_SET:
-        for pod in pods_of_controller(context.view, controller):
-            yield pod.node_requirements
-
-
-def _check_node_requirements(
-    context: _Context, workload: Workload, current_requirements: Iterable[NodeRequirements]
-) -> Iterator[Regression]:
-    """Yield a regression for each recorded label or resource that the successor lacks and the workload still needs."""
-    lost_labels = [label for label in workload.required_node_labels if not context.successor.has_label(label)]
-    lost_resources = [
-        resource for resource in workload.extended_resource_names if resource not in context.successor.resource_names
-    ]
-    if not lost_labels and not lost_resources:
-        return  # `current_requirements` can be lazy, so this saves an API request
-
-    missing_label_keys: set[str] = set()
-    requested_resources: set[str] = set()
-    for requirements in current_requirements:
-        missing_label_keys |= requirements.missing_label_keys(context.successor)
-        requested_resources |= requirements.resource_names
-
-    for label in lost_labels:
-        if label_key(label) in missing_label_keys:
-            yield messages.lost_label_regression(workload, context.successor, label)
-    for resource in lost_resources:
-        if resource in requested_resources:
-            yield messages.lost_resource_regression(workload, context.successor, resource)

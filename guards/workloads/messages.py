@@ -11,8 +11,9 @@ from guards.shared.messages.text import printable
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, NodeTest
 from guards.workloads.claims import StrandedClaim
 from guards.workloads.controllers import Controller
-from guards.workloads.needs import NO_LOAD_BALANCERS_LABEL, NodeCapabilities, label_key
+from guards.workloads.needs import NO_LOAD_BALANCERS_LABEL, NodeCapabilities
 from guards.workloads.node_tests import NodeTestOutcome, describe_failure
+from guards.workloads.offers import CORDON, NO_LOAD_BALANCERS, Loss
 from guards.workloads.pods import Pod
 
 _MAX_QUOTE_CHARS = 300
@@ -69,28 +70,21 @@ def unused_claim_regression(workload: Workload, problem: str, claim: str) -> Reg
     return Regression(f"{workload.namespace}/{workload.name}", text, remedies=(remedy,))
 
 
-def lost_label_regression(workload: Workload, node: NodeCapabilities, label: str) -> Regression:
-    text = f"Node {node.name} lacks the label {printable(label, _MAX_QUOTE_CHARS)}, which {workload} required"
-    return Regression(f"label/{label_key(label)}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
+def loss_regression(node: NodeCapabilities, loss: Loss, user: str = "") -> Regression:
+    """Return the regression for something that the new Node does not offer. `user` is what needs it."""
+    text = f"Node {node.name} {printable(loss.text, _MAX_QUOTE_CHARS)}"
+    if user:
+        text += f", which {user} {'required' if loss.name.startswith('label/') else 'used'}"
 
-
-def lost_resource_regression(workload: Workload, node: NodeCapabilities, resource: str) -> Regression:
-    text = f"Node {node.name} offers no {resource}, which {workload} used"
-    return Regression(f"resource/{resource}", text, remedies=(_suggest_kubectl_describe("node", node.name),))
-
-
-def new_taint_regression(node: NodeCapabilities, taint: str) -> Regression:
-    text = f"Node {node.name} has the taint {printable(taint, _MAX_QUOTE_CHARS)}, which the old Node did not have"
-    remedy = _suggest_kubectl_describe("node", node.name)
-    return Regression(f"taint/{taint.rpartition(':')[0]}", text, remedies=(remedy,))
-
-
-def load_balancer_regression(node: NodeCapabilities) -> Regression:
-    label = NO_LOAD_BALANCERS_LABEL
-    text = f"Node {node.name} has the label {label}, which the old Node did not have, so load balancers ignore it"
-    advice = "remove the label (Talos restores it while it is in machine.nodeLabels)"
-    remove = in_workload_cluster(safe_remedy(advice, _kubectl("", "label", "node", node.name, f"{label}-")))
-    return Regression(f"label/{label}", text, remedies=(_suggest_kubectl_describe("node", node.name), remove))
+    remedies = [_suggest_kubectl_describe("node", node.name)]
+    if loss.name == CORDON:
+        uncordon = _kubectl("", "uncordon", node.name)
+        remedies.append(in_workload_cluster(safe_remedy("uncordon the Node, if nobody is working on it", uncordon)))
+    elif loss.name == NO_LOAD_BALANCERS:
+        advice = "remove the label (Talos restores it while it is in machine.nodeLabels)"
+        remove = _kubectl("", "label", "node", node.name, f"{NO_LOAD_BALANCERS_LABEL}-")
+        remedies.append(in_workload_cluster(safe_remedy(advice, remove)))
+    return Regression(loss.name, text, remedies=tuple(remedies))
 
 
 def node_test_regression(node_name: str, test: NodeTest, outcome: NodeTestOutcome) -> Regression:

@@ -5,7 +5,7 @@ cluster. A thread repeats each read for as long as the gate asks for it, and the
 """
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -34,8 +34,10 @@ from guards.storage.unguarded.policy import VolumePolicy
 from guards.workloads.baseline import read_node_baseline
 from guards.workloads.comparison import find_regressions
 from guards.workloads.controllers import DAEMON_SET
+from guards.workloads.demand import Need, read_cluster_needs
 from guards.workloads.node_tests import MissingNodeTest, NodeHistory, require_node_test
 from guards.workloads.node_verdicts import SURVEY_THREADS
+from guards.workloads.offers import without_offer
 from guards.workloads.reader import SessionFactory, WorkloadReader, read_cluster
 from guards.workloads.surveyor import Surveyor
 
@@ -48,6 +50,8 @@ _LONG_PAUSE = timedelta(seconds=15)
 """The time between all other reads."""
 _SLOW_DOWN_AFTER = timedelta(minutes=2)
 """Once a comparison has passed or failed for this long, it is repeated only after the long pause."""
+_MAX_NEEDS_AGE = timedelta(minutes=2)
+"""How long one list of all pods and volumes serves the comparisons. That is enough for a successor to pass."""
 _WATCHED_KINDS = (DAEMON_SET, STATIC_POD)
 """What must keep working on a successor that has passed. Other pods move with each further replacement."""
 
@@ -76,6 +80,8 @@ class WorkloadMonitor:
     _baselines: dict[str, BaselineReading] = field(default_factory=dict)
     _comparisons: dict[BaselineComparison, ComparisonReading] = field(default_factory=dict)
     _histories: dict[BaselineComparison, dict[str, NodeHistory]] = field(default_factory=dict)
+    _needs: tuple[Need, ...] = ()
+    _needs_read_at: datetime | None = None
 
     def __post_init__(self) -> None:
         self._surveyor = Surveyor(self.survey_session_factory or self.session_factory, self.parameters, self.clock)
@@ -132,7 +138,9 @@ class WorkloadMonitor:
             return
 
         histories = self._histories.setdefault(comparison, {})
-        result = self._read(partial(_compare, comparison=comparison, parameters=self.parameters, histories=histories))
+        result = self._read(
+            lambda reader: _compare(reader, comparison, self.parameters, histories, self._cluster_needs)
+        )
         recreated_at = previous.recreated_at if previous else None
         # An error counts as a recreation too, because the next reading no longer knows the pods.
         if previous and _crashing_pods(previous):
@@ -177,6 +185,15 @@ class WorkloadMonitor:
         if previous is None or _has_usability_changed(previous, reading):
             self.on_new_reading()
 
+    def _cluster_needs(self) -> tuple[Need, ...]:
+        """Return what the cluster's pods and volumes need. If reading it outlasts a comparison, the next one has it."""
+        if self._needs_read_at is None or self.clock.now() - self._needs_read_at > _MAX_NEEDS_AGE:
+            result = read_cluster(self.survey_session_factory or self.session_factory, self.clock, read_cluster_needs)
+            if isinstance(result, Exception):
+                raise result
+            self._needs, self._needs_read_at = result, self.clock.now()
+        return self._needs
+
     def _read[T](self, evaluate: Callable[[WorkloadReader], T]) -> T | Exception:
         return read_cluster(self.session_factory, self.clock, evaluate)
 
@@ -188,15 +205,19 @@ def _read_baseline(reader: WorkloadReader, node: str, parameters: Parameters) ->
 
 
 def _compare(
-    reader: WorkloadReader, comparison: BaselineComparison, parameters: Parameters, histories: dict[str, NodeHistory]
+    reader: WorkloadReader,
+    comparison: BaselineComparison,
+    parameters: Parameters,
+    histories: dict[str, NodeHistory],
+    cluster_needs: Callable[[], Iterable[Need]],
 ) -> tuple[tuple[Regression, ...], dict[str, int]]:
     """Return the regressions, and the restarts of the successor's DaemonSets and static pods."""
     baseline = comparison.baseline
     if not parameters.tests_nodes:
         baseline = replace(baseline, passed_tests=())
-    if comparison.is_recheck:  # an operator may have tainted the successor since it passed
+    if comparison.is_recheck:  # an operator may have cordoned or changed the successor since it passed
         watched = tuple(workload for workload in baseline.workloads if workload.kind in _WATCHED_KINDS)
-        baseline = replace(baseline, workloads=watched, taints=None)
+        baseline = without_offer(replace(baseline, workloads=watched))
 
     # A pod that was crashing on some other Node excuses none on the successor.
     usual_runs = {name: seconds for name, seconds in comparison.usual_run_seconds.items() if seconds}
@@ -206,7 +227,7 @@ def _compare(
 
     reader = replace(reader, history=RestartHistory(usual_runs, comparison.restart_counts or {}))
     policy = VolumePolicy.from_parameters(parameters)
-    regressions = find_regressions(reader, replace(comparison, baseline=baseline), policy, histories)
+    regressions = find_regressions(reader, replace(comparison, baseline=baseline), policy, histories, cluster_needs)
 
     restart_counts: dict[str, int] = {}
     for pod in reader.pods_on(comparison.successor_node_name):

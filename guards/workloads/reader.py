@@ -1,11 +1,11 @@
 """Look up the objects for a baseline or a comparison in the workload cluster.
 
 Both depend only on the read-only interface `WorkloadView`, which `WorkloadReader` implements with the API. The number
-of requests depends on the pods of one Node, and not on the size of the cluster.
+of requests depends on the pods of one Node, and not on the size of the cluster, except for those of `demand`.
 """
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -15,7 +15,7 @@ from urllib.parse import quote
 from guards.core.workloads import STATIC_POD, RestartHistory, Workload
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER_WIDE, LEASE, Kind
 from guards.kube.api.client import Client
-from guards.kube.errors import KubeError, NotFound
+from guards.kube.errors import KubeError, NotFound, NotServed
 from guards.kube.fields import get_list, get_str, get_time, is_deleting, require_str
 from guards.kube.ports import Clock, Object
 from guards.shared.workload_access import HEARTBEAT_ACCESS
@@ -28,6 +28,10 @@ SessionFactory = Callable[[], AbstractContextManager[Client]]
 
 KINDS = {name: Kind(name, "apps", f"{name.lower()}s", ("v1",)) for name in CONTROLLER_KINDS}
 _EVENT = Kind("Event", "", "events", ("v1",))
+_CSI_NODE = Kind("CSINode", "storage.k8s.io", "csinodes", ("v1",))
+_DRA_VERSIONS = ("v1", "v1beta2", "v1beta1")
+_RESOURCE_SLICE = Kind("ResourceSlice", "resource.k8s.io", "resourceslices", _DRA_VERSIONS)
+_RESOURCE_CLAIM = Kind("ResourceClaim", "resource.k8s.io", "resourceclaims", _DRA_VERSIONS)
 _MAX_EVENT_LISTS = 25
 """For each, the API server goes through all Events of a namespace. A survey can find thousands of stuck pods."""
 _MAX_LOG_BYTES = 2 * 1024 * 1024
@@ -60,6 +64,9 @@ class WorkloadView(Protocol):
     def node(self, name: str) -> NodeCapabilities:
         """Raises NotFound if there is no such Node."""
 
+    def with_drivers(self, node: NodeCapabilities) -> NodeCapabilities:
+        """Add the CSI and DRA drivers that have registered on the Node."""
+
     def has_node(self, hostname: str) -> bool: ...
 
     def pods_on(self, node: str) -> list[Pod]: ...
@@ -81,6 +88,11 @@ class WorkloadView(Protocol):
 
     def volume_of(self, namespace: str, claim: str, created_before: datetime) -> Volume | None:
         """Return the volume that is bound to a claim, unless the claim is newer than this time."""
+
+    def volumes(self) -> list[Volume]: ...
+
+    def allocated_device_drivers(self) -> list[tuple[str, frozenset[str]]]:
+        """Return each ResourceClaim as `NAMESPACE/NAME`, with the drivers of the devices that it has."""
 
     def node_states(self) -> list[NodeState]: ...
 
@@ -138,6 +150,22 @@ class WorkloadReader:
         if node is None:
             raise NotFound(f"Node {name} does not exist")
         return node
+
+    def with_drivers(self, node: NodeCapabilities) -> NodeCapabilities:
+        registrations = [
+            *self._list_if_served(_CSI_NODE.where("metadata.name", node.name), dict),
+            *self._list_if_served(_RESOURCE_SLICE.where("spec.nodeName", node.name), dict),
+        ]
+        names: set[str] = set()
+        for registration in registrations:
+            owners = get_list(registration, "metadata", "ownerReferences")
+            node_uids = [get_str(owner, "uid") for owner in owners if get_str(owner, "kind") == "Node"]
+            if node_uids and node.uid not in node_uids:
+                continue  # an earlier Node of that name has left it behind
+            names.update(get_str(driver, "name") for driver in get_list(registration, "spec", "drivers"))
+            if get_list(registration, "spec", "devices"):
+                names.add(get_str(registration, "spec", "driver"))
+        return replace(node, driver_names=frozenset(names))
 
     def has_node(self, hostname: str) -> bool:
         return any(self.client.list(NODE, CLUSTER_WIDE, f"{HOSTNAME_LABEL}={hostname}", bool))
@@ -201,6 +229,17 @@ class WorkloadReader:
         volume_name = get_str(manifest, "spec", "volumeName")
         return self._get_by_name(VOLUME, CLUSTER_WIDE, volume_name, read=read_volume)
 
+    def volumes(self) -> list[Volume]:
+        return self.client.list(VOLUME, CLUSTER_WIDE, ANY_LABELS, read_volume)
+
+    def allocated_device_drivers(self) -> list[tuple[str, frozenset[str]]]:
+        def read(claim: Object) -> tuple[str, frozenset[str]]:
+            name = f"{get_str(claim, 'metadata', 'namespace')}/{get_str(claim, 'metadata', 'name')}"
+            devices = get_list(claim, "status", "allocation", "devices", "results")
+            return name, frozenset(get_str(device, "driver") for device in devices)
+
+        return self._list_if_served(_RESOURCE_CLAIM, read)
+
     def node_states(self) -> list[NodeState]:
         if self._node_states is None:
             self._node_states = self.client.list(NODE, CLUSTER_WIDE, ANY_LABELS, read_node_state)
@@ -228,6 +267,13 @@ class WorkloadReader:
             read = partial(read_pod, now=self.now, history=self.history)
             self._pods_by_query[key] = self.client.list(kind, namespace, selector, read)
         return self._pods_by_query[key]
+
+    def _list_if_served[T](self, kind: Kind, read: Callable[[Object], T]) -> list[T]:
+        """Kubernetes serves the kinds of dynamic resource allocation (DRA) by default only from 1.34 on."""
+        try:
+            return self.client.list(kind, CLUSTER_WIDE, ANY_LABELS, read)
+        except NotServed:
+            return []
 
     def _get_by_name[T](self, kind: Kind, namespace: str, name: str, read: Callable[[Object], T]) -> T | None:
         """Return the object parsed by `read`, or None if it does not exist.
@@ -258,3 +304,6 @@ def require_access(client: Client) -> None:
     """
     for kind in (NODE, POD, CLAIM, VOLUME, *KINDS.values()):
         client.list(kind.where("metadata.name", "capi-rollout-drill"), CLUSTER_WIDE, ANY_LABELS, bool)
+    for kind in (_CSI_NODE, _RESOURCE_SLICE, _RESOURCE_CLAIM):
+        with suppress(NotServed):
+            client.list(kind.where("metadata.name", "capi-rollout-drill"), CLUSTER_WIDE, ANY_LABELS, bool)

@@ -66,7 +66,12 @@ def test_owner_is_recorded_once_with_its_counts(kind, stored):
 
 def test_baseline_names_its_node_and_time():
     assert baseline([], node(OLD, {HOSTNAME: "rack-1"})) == WorkloadBaseline(
-        node_name=OLD, hostname="rack-1", read_at=BEFORE, taints=(), served_load_balancers=True
+        node_name=OLD,
+        hostname="rack-1",
+        read_at=BEFORE,
+        taints=(),
+        served_load_balancers=True,
+        labels=(f"{HOSTNAME}=rack-1",),
     )
 
 

@@ -24,7 +24,7 @@ def tainted(key, effect):
 
 
 @pytest.mark.parametrize("effect", ["NoSchedule", "NoExecute"])
-def test_new_taint_is_a_regression_unless_it_is_kubernetes_own(effect):
+def test_new_taint_is_a_regression_unless_it_only_repeats_a_cordon(effect):
     (regression,) = compare([], [], new=tainted("example.org/gpu", effect))
     assert (regression.waiver_name, commands(regression)) == ("taint/example.org/gpu", [DESCRIBE_NODE])
     assert compare([], [], new=tainted("node.kubernetes.io/unschedulable", effect)) == ()

@@ -16,7 +16,9 @@ def test_baseline_survives_the_rollout_permit():
     model = controller("Deployment", "model", 3, 2, nodeSelector={"gpu": "yes"}, containers=containers)
     database = controller("Cluster", "db", volumes=[{"persistentVolumeClaim": {"claimName": "db-1"}}])
     pods = [pod(owner, "a") for owner in (DRIVER, model, database)]
-    objects = [node("a", {"gpu": "yes"}, {"example.org/gpu": "2"}), DRIVER, model, *pods]
+    old = node("a", {"gpu": "yes"}, {"example.org/gpu": "2"}) | {"spec": {"unschedulable": True}}
+    drivers = {"kind": "CSINode", "metadata": {"name": "a"}, "spec": {"drivers": [{"name": "topolvm.io"}]}}
+    objects = [old, drivers, DRIVER, model, *pods]
     baseline = read_node_baseline(WorkloadReader(Listing(objects), NOW.replace(microsecond=7)), "a")
     assert [workload.name for workload in baseline.workloads] == ["driver", "db", "model"]
 

@@ -4,7 +4,18 @@ from guards.shared.preconditions import validate_waiver
 
 
 @pytest.mark.parametrize(
-    "name", ["", "/*", "/shop/web", "/ci-*", "/*/web", "/label/a.io/VERSION_ID", "/resource/a.io/b"]
+    "name",
+    [
+        "/cordon",
+        "/driver/Example.org",
+        "",
+        "/*",
+        "/shop/web",
+        "/ci-*",
+        "/*/web",
+        "/label/a.io/VERSION_ID",
+        "/resource/a.io/b",
+    ],
 )
 def test_waiver_is_accepted(name):
     assert validate_waiver(f"workload{name}") == f"workload{name}"

@@ -28,6 +28,8 @@ def baseline_requests(objects):
 def test_single_replica_costs_one_request_for_its_controller():
     assert baseline_requests(app("Deployment", up(OLD))) == [
         ("Node", "", f"metadata.name={OLD}", ""),
+        ("CSINode", "", f"metadata.name={OLD}", ""),
+        ("ResourceSlice", "", f"spec.nodeName={OLD}", ""),
         ("Pod", "", f"spec.nodeName={OLD}", ""),
         ("Deployment", "shop", "metadata.name=web", ""),
     ]
@@ -45,6 +47,7 @@ def test_access_is_tried_for_every_kind_in_all_namespaces():
     client = RecordedListing([])
     require_access(client)
     kinds = ["Node", "Pod", "PersistentVolumeClaim", "PersistentVolume", "DaemonSet", "Deployment", "StatefulSet"]
+    kinds += ["CSINode", "ResourceSlice", "ResourceClaim"]
     assert client.requests == [(kind, "", "metadata.name=capi-rollout-drill", "") for kind in kinds]
 
 

@@ -108,9 +108,9 @@ class Preconditions(ClusterPreconditions):
     Rook, Longhorn and LINSTOR need an answer even without a volume. `localVolumes: false` turns it off too.
     """
     workloads: bool = True
-    """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, the
-    owners of its other pods, and the labels and resources that they used. Also hold it for a new taint, and for a
-    workload that breaks anywhere in the cluster. Needs `connect`.
+    """Hold the next machine until what worked on a replaced Node works again: its DaemonSets and static pods, and the
+    owners of its other pods. Also hold it for a new Node that is cordoned or tainted, or lacks a label, a device or a
+    driver that is in use, and for a workload that breaks anywhere in the cluster. Needs `connect`.
     """
     node_test: bool | Annotated[str, Field(pattern=IMAGE_REFERENCE)] = True
     """Test each Node's pod network, access to the API, DNS, kubelet and clock, with DaemonSets that `connect` deploys.

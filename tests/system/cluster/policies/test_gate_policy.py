@@ -92,7 +92,10 @@ def test_rollout_permit_crd_keeps_every_status_field_that_a_run_writes(gate: Gat
         extended_resource_names=("nvidia.com/gpu",),
         **texts,
     )
-    baseline = WorkloadBaseline(node_name="node", hostname="host", read_at=then, workloads=(workload,), omitted_count=3)
+    offer = {"was_cordoned": True, "labels": ("zone=a",), "resource_names": ("a.io/gpu",), "driver_names": ("a.io",)}
+    baseline = WorkloadBaseline(
+        node_name="node", hostname="host", read_at=then, workloads=(workload,), omitted_count=3, **offer
+    )
     workloads = {"workload_baseline": baseline, "restart_counts": {"kube-system/kube-scheduler-a.b/main": 3}}
     record = Replacement(pool_key="workers/w", cause=Cause.PERMIT, **workloads, **times, **flags, **names, **hooks)
     assert {*times, *flags, *names, *hooks, *workloads, "pool_key", "cause"} == {field.name for field in fields(record)}

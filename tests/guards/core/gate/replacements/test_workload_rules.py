@@ -254,6 +254,12 @@ def test_only_a_fresh_read_of_its_own_node_is_a_baseline(name, age, expected):
     assert find_baseline(with_read(compared(), age), name) == expected
 
 
+@pytest.mark.parametrize(("deleting_since", "was_cordoned"), [(None, True), (NOON, False)])
+def test_cordon_of_cluster_apis_drain_excuses_no_successor(deleting_since, was_cordoned):
+    poll = with_read(compared(), baseline=replace(LATER, was_cordoned=True))
+    assert find_baseline(with_machine(poll, "w-1", deleting_since=deleting_since), "w-1").was_cordoned is was_cordoned
+
+
 def test_baseline_from_before_the_permit_or_the_hooks_outranks_a_later_read():
     permitted = compared(records=[UNUSED], permits=[permit("w-old", 1)])
     prepared = compared(
