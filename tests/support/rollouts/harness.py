@@ -28,10 +28,17 @@ NEW = "v1.35.1"
 DEADLOCK = 12 * 3600
 
 
-class _RecordingJournal(Journal):
-    def __init__(self, log: StringIO, outputs: dict[str, str]) -> None:
-        super().__init__(log)
-        self.write_outputs = outputs.update
+def _recording_journal(log: StringIO, outputs: dict[str, str]) -> Journal:
+    """Return a journal that also keeps its outputs in `outputs`. `KeepsOutputs` has it write them as files too."""
+    journal = Journal(log)
+    write_outputs = journal.write_outputs
+
+    def record(values: dict[str, str]) -> None:
+        outputs.update(values)
+        write_outputs(values)
+
+    journal.write_outputs = record
+    return journal
 
 
 class Abandoned(BaseException):
@@ -257,7 +264,7 @@ class Run:
         node["name"] = self.node_name(verb)
         self.nodes[str(len(self.nodes))] = node
         self.publish()
-        journal = _RecordingJournal(output, self.step_outputs)
+        journal = _recording_journal(output, self.step_outputs)
         talos = SimulatedTalos(cluster) if cluster.has_remediator_role else None
         outer, cluster.caller = cluster.caller, self.parameters
         try:
