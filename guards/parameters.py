@@ -19,6 +19,7 @@ from pydantic.alias_generators import to_camel
 from guards.shared.argo.hooks import HooksByPool, parse_hooks
 from guards.shared.canary import CanaryByPool, parse_canary
 from guards.shared.check_specs import Check, decode_checks
+from guards.shared.drain import is_drain_enabled
 from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.naming import is_health_check_run_name
 from guards.shared.parameter_specs import (
@@ -351,6 +352,11 @@ class Parameters(BaseModel):
     def compares_workloads(self) -> bool:
         """Whether `preconditions.workloads` is on, and not waived as a whole."""
         return self.enforce and self.preconditions.workloads and "workload" not in self.waive
+
+    @property
+    def drains_nodes(self) -> bool:
+        """Whether the run drains the Nodes that Cluster API would not."""
+        return self.enforce and is_drain_enabled(self.preconditions.probes, self.waive)
 
     @property
     def tests_nodes(self) -> bool:

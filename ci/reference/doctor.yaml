@@ -128,9 +128,9 @@ trigger:
   means: The EventBus, EventSource and Sensor, which start runs automatically, are ready.
   do: Read the log of the pod that is not ready.
 undrained:
-  means: With Sidero Labs' Talos provider, the control-plane Nodes are tainted and run no application, because they are
-    [usually not drained](providers.md#talos-control-planes-are-not-drained). DaemonSets, Jobs and stateless pods in `kube-system` do not count.
-  do: Move the applications to workers, or add a hook that drains the Node. The warning remains with a hook. `-o json` lists every application.
+  means: With Sidero Labs' Talos provider, [runs drain](providers.md#the-runs-own-drain) the control-plane Nodes, or else those are tainted and run no
+    application. DaemonSets, Jobs and stateless pods in `kube-system` do not count.
+  do: Turn the drain on, or move the applications to workers. `-o json` lists every application.
 volumes:
   means: For every bound volume in the workload cluster, `storage` or `volumes` says [what protects its data](storage.md).
   do: See [unguarded-volume](#unguarded-volume).

@@ -225,6 +225,11 @@ storage-setup:
     says that the disks are kept, and your provider erases them.
     With LINSTOR's `apiTLS`, a volume without a known count holds its machines, and one that the metrics lack holds them all.
   do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
+undrained-node:
+  means: Cluster API would not drain the next machine's Node, so [the run does](providers.md#the-runs-own-drain). It waits for that, lacks its account for it,
+    or has given up and uncordoned the Node.
+  do: Without the account, run `capi-rollout connect`. Otherwise let the named pods run on another Node, or label them `cluster.x-k8s.io/drain=skip`, and
+    submit a run. **If you waive `undrained-node/POOL`, its pods stop abruptly, and a database can lose its last commits.**
 talos-config:
   means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`
     reports these problems as [talos-patch](#talos-patch) and [talos-version](#talos-version).

@@ -61,11 +61,12 @@ def timed_session(connection: Connection, seconds: float) -> Iterator[Client]:
 
 @dataclass
 class WorkloadCluster:
-    """Opens read-only API sessions to a workload cluster, rereading its kubeconfig each time. Not thread-safe."""
+    """Opens API sessions to a workload cluster, rereading its kubeconfig each time. Not thread-safe."""
 
     namespace: str
     name: str
     read_secret: SecretReader
+    is_read_only: bool = True  # only the run's own drain has an account that may change anything
     _verified_kubeconfig: bytes | None = field(default=None, init=False, repr=False)  # known to be read-only
 
     @contextmanager
@@ -89,7 +90,7 @@ class WorkloadCluster:
             endpoint = endpoint_from_kubeconfig(kubeconfig, origin, Path(folder))
             connection = Connection(context=key, namespace="", load=lambda: endpoint)
             with timed_session(connection, seconds) as client:
-                if kubeconfig != self._verified_kubeconfig:
+                if self.is_read_only and kubeconfig != self._verified_kubeconfig:
                     require_read_only(client, origin)
                     self._verified_kubeconfig = kubeconfig
                 yield client

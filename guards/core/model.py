@@ -23,6 +23,7 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Any, Self
 
+from guards.core.drains import DrainReading
 from guards.core.evidence import TalosAnswers
 from guards.core.heartbeats import Heartbeats
 from guards.core.outcomes import ProbeResults
@@ -124,6 +125,7 @@ class MachineFacts:
 
     # deletion
     has_delete_annotation: bool = False  # an operator has marked it to be deleted before all others of its pool
+    skips_drain: bool = False  # it has the annotation that turns Cluster API's drain off, with any value
     is_leaving_etcd: bool = False
     """Whether the provider has begun to remove the Machine's etcd member.
 
@@ -448,6 +450,8 @@ class Snapshot(Memoizing):
     probe_results: ProbeResults = field(default_factory=ProbeResults)
     heartbeats: Heartbeats | None = None  # the Node Leases; None unless the cluster is connected
     workload_readings: WorkloadReadings = field(default_factory=WorkloadReadings)
+    drain_readings: Mapping[str, DrainReading] | None = None
+    """The Nodes whose drain is due, by name. None unless the step grants permits and drains."""
     etcd_answers: TalosAnswers | None = None  # None unless the step asks them before a Talos member goes
     talos_access_problem: str = ""  # why such a step cannot ask the machines
 

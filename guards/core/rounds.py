@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Annotated
 
+from guards.core.drains import Drain
 from guards.core.workloads import WorkloadBaseline
 from guards.parameters import Parameters
 from guards.shared.argo.hooks import Phase, select_hook_names
@@ -110,6 +111,8 @@ class Preparation:
     The effect of a hook can wear off. If the machine is held for more than `_MAX_HOLD_AFTER_HOOKS` after its hooks, the
     preparation is stale and the hooks run again. After `_MAX_HOOK_REPEATS` repeats it is exhausted, and an operator
     must decide.
+
+    The run's own drain prepares a machine too. If no hook has preceded it, `hooks_description` is empty.
     """
 
     round_number: Annotated[int, stored_as("round")]
@@ -128,6 +131,8 @@ class Preparation:
     """Whether the repeats are used up, and nothing else holds the machine."""
     workload_baseline: Annotated[WorkloadBaseline | None, stored_as("baseline")] = None
     """What worked on the machine's Node before the first call."""
+    drain: Drain | None = None
+    was_drained: bool = False  # the run's own drain has followed these hooks, even if it has been undone since
 
     @property
     def is_stale(self) -> bool:

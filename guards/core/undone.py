@@ -66,6 +66,7 @@ def describe_unused_preparations(preparations: Mapping[str, Preparation]) -> lis
         f"the hooks {preparation.hooks_description} were called for {machine}, "
         "and nothing undoes their work while it stays"
         for machine, preparation in preparations.items()
+        if preparation.hooks_description  # the run's own drain is undone
     ]
 
 

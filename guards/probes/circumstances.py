@@ -6,12 +6,12 @@ that says `disks: kept` is wrong if the infrastructure provider erases the disks
 
 from guards.core.model import Machine, Pool
 from guards.kube.access import INFRA_GROUP, METAL3_GROUP
-from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.errors import Forbidden, NotServed, UnknownApi
 from guards.kube.fields import get_dict, get_str
 from guards.kube.ports import Object
 from guards.parameters import Remediate, Scope
 from guards.probes.context import ProbeContext
+from guards.shared.drain import UNDRAINING_PROVIDER
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
@@ -41,7 +41,7 @@ def read_removal_circumstances(
 
 def deletes_nodes_at_once(pool: Pool) -> bool:
     """Return whether the pool's provider deletes a Node together with its Machine, before any drain or hook."""
-    return pool.provider == TALOS.provider
+    return pool.provider == UNDRAINING_PROVIDER
 
 
 def _read_erasure(context: ProbeContext, infrastructure_ref: Object) -> DiskErasure | None:

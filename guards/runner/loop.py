@@ -2,8 +2,8 @@
 
 `decide` only computes a *verdict*, which says what to do at this poll and has an `exit` code if the step is over. The
 effects belong to other objects: the `Poller` reads the cluster, the `Session` keeps the run state, the `Gatekeeper`
-writes permits, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck machines. Watch mode has
-no gatekeeper and no host tracker, so the phases skip their parts.
+writes permits, the `Drainer` moves pods, the `FreedHostTracker` reboots freed hosts, and the `Remediator` acts on stuck
+machines. Watch mode has no gatekeeper, drainer or host tracker, so the phases skip their parts.
 
 A `Poll` is the input of one pass: a snapshot of the cluster, and the run state that is remembered from earlier passes.
 A *round* is the group of Argo steps that shows one machine's replacement and runs its hooks.
@@ -35,6 +35,7 @@ from guards.runner.poller import Poller
 from guards.runner.session import LeaseSession, Session
 
 if TYPE_CHECKING:
+    from guards.runner.drainer import Drainer
     from guards.runner.remediator import Remediator
 
 
@@ -55,14 +56,16 @@ def supervise(
             run_state = poll.run_state
             snapshot = poller.poll(full_read=True)
             continue
+        poll = phases.read_nodes_to_drain(poll)
         poll = phases.schedule_hooks_and_waits(poll)
         phases.log_machine_changes(poll)
         verdict = decide(poll, session.scope)
         verdict = phases.end_if_workflow_has_finished(poll, verdict)
 
         verdict = phases.write_permits(poll, verdict)
+        poll, verdict = phases.drain(poll, verdict)
         poll, verdict = phases.reboot_or_remediate(poll, verdict)
-        if verdict.exit is not None:  # only now, because each of the two phases above can end the step
+        if verdict.exit is not None:  # only now, because each of the three phases above can end the step
             return phases.revoke_and_end(poll, verdict)
 
         phases.store_and_log(poll, verdict)
@@ -89,6 +92,7 @@ class _Phases:
         # Only a gated run in a Workflow manages permits and hosts.
         self._gatekeeper: Gatekeeper | None = None
         self._host_tracker: FreedHostTracker | None = None
+        self._drainer: Drainer | None = None
         self._workflow_reader: OwnWorkflowReader | None = None
         if isinstance(session, LeaseSession) and session.parameters.enforce:
             cluster = poller.observer.cluster
@@ -98,12 +102,18 @@ class _Phases:
             )
             self._host_tracker = FreedHostTracker(cluster, poller.clock, session, rebooter)
             self._workflow_reader = self._gatekeeper.workflow_reader
+            if poller.prober and session.parameters.drains_nodes:
+                from guards.runner.drainer import Drainer  # so that other steps never load it
+
+                self._drainer = Drainer(session, poller.prober.tools.secrets, poller.journal)
         elif isinstance(session, LeaseSession):
             self._workflow_reader = OwnWorkflowReader(poller.observer.cluster, session)
 
     def update_state(self, run_state: RunState, snapshot: Snapshot) -> Poll:
         """Update the run state from the snapshot, the Lease and the run's Workflow."""
         observer = self._poller.observer
+        if self._drainer is not None:  # a Node without a reading holds its machine
+            snapshot = replace(snapshot, drain_readings={})
         poll = build_poll(self._session.with_inherited_copies(run_state), snapshot, observer.parameters)
         poll = self._forecaster.warn_about_limits(poll)
         if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:
@@ -119,6 +129,9 @@ class _Phases:
         if self._gatekeeper is None or not self._poller.prober:
             return False
         return needs_current_preconditions(poll, self._session.scope)
+
+    def read_nodes_to_drain(self, poll: Poll) -> Poll:
+        return self._drainer.with_readings(poll) if self._drainer else poll
 
     def schedule_hooks_and_waits(self, poll: Poll) -> Poll:
         """Record which hooks are due, how far the freed hosts have come, and what the run waits for."""
@@ -142,6 +155,10 @@ class _Phases:
             return verdict
         return self._gatekeeper.write_permits(poll, verdict)
 
+    def drain(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
+        """Drain the next Node if Cluster API would not, and uncordon the Nodes that stay."""
+        return self._drainer.after_poll(poll, verdict) if self._drainer else (poll, verdict)
+
     def reboot_or_remediate(self, poll: Poll, verdict: Verdict) -> tuple[Poll, Verdict]:
         """Reboot the freed hosts that are due, and reboot or delete a stuck machine."""
         if self._host_tracker is not None:
@@ -154,6 +171,8 @@ class _Phases:
         """Revoke the remaining permits, end the open rounds, and return the step's result."""
         if self._gatekeeper is not None:
             verdict = self._gatekeeper.finish(poll, verdict)
+        if self._drainer is not None:
+            poll = self._drainer.finish(poll)
         last_poll = with_rounds_ended(poll, verdict.message)
         self._session.renew_and_store(last_poll)
         self._announcer.log_verdict(poll, verdict)

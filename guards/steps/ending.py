@@ -1,7 +1,7 @@
 """The `report` step, which ends a run as the Workflow's exit handler.
 
 It revokes the permits, which allow machines to be removed, and releases the Lease, which locks the cluster for one run.
-An earlier step may have been killed before it could do either.
+It also lifts the cordons of the run's drain. An earlier step may have been killed before it could do any of that.
 """
 
 from contextlib import suppress
@@ -65,6 +65,10 @@ def run_report(environment: Environment, parameters: Parameters) -> Result:
         problems.append(revoke_all(cluster, clock, parameters, result))
         if result.is_stop and parameters.reboot_freed:
             problems.append(record_last_departures(cluster, clock, parameters))
+    if parameters.drains_nodes and result.exit is not Exit.USAGE:
+        from guards.runner.drainer import lift_last_cordons
+
+        problems.append(lift_last_cordons(cluster, clock, parameters, environment.tools.secrets))
 
     has_valid_parameters = result.exit is not Exit.USAGE
     if has_valid_parameters:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
 from guards.shared.check_specs import ObjectCheck
+from guards.shared.drain import DRAIN_ACCESS, DRAIN_READ_ACCESS, DRAIN_SECRET
 from guards.shared.workload_access import (
     DISRUPTION_BUDGET_ACCESS,
     EXTERNAL_CEPH_ACCESS,
@@ -26,6 +27,7 @@ from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
 from workflows.manifests.hooks.pods import hook_kubeconfig_secret_name
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
+from workflows.site.cluster_parameters import drains_nodes
 from workflows.site.hook_levels import hooks_parameter
 from workflows.site.storage_levels import cluster_storage_entries
 
@@ -46,7 +48,7 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
     """Return the accounts that the cluster needs.
 
     The first is the read-only account. A storage system gets an account of its own if a run has to write to it, and
-    so does each hook with RBAC rules.
+    so do the run's own drain and each hook with RBAC rules.
     """
     grants_by_secret: dict[str, list[AccessRule]] = {}
     for entry in cluster_storage_entries(site, cluster):
@@ -55,6 +57,8 @@ def required_accounts(site: Site, cluster: Cluster) -> tuple[Account, ...]:
         grants_by_secret.setdefault(secret_name, []).extend(write_grants)
     if site.enforces(cluster):
         grants_by_secret |= _hook_grants(site, cluster)
+    if drains_nodes(site, cluster):
+        grants_by_secret[DRAIN_SECRET] = list(DRAIN_ACCESS)
 
     accounts = [Account(READER_ACCOUNT, KUBECONFIGS_SECRET, _distinct(_reader_grants(site, cluster)))]
     for secret_name, grants in grants_by_secret.items():
@@ -112,6 +116,8 @@ def _reader_grants(site: Site, cluster: Cluster) -> Iterator[AccessRule]:
 
     if site.enforces(cluster):
         yield from _precondition_grants(site)
+    if drains_nodes(site, cluster):
+        yield from DRAIN_READ_ACCESS
 
 
 def _precondition_grants(site: Site) -> Iterator[AccessRule]:

@@ -336,8 +336,7 @@ CHECKS = (
     DoctorCheck(
         name="undrained",
         requirement=(
-            "with Sidero Labs' Talos provider: no application runs on the control plane, where PodDisruptionBudgets do "
-            "not apply and databases do not switch over"
+            "with Sidero Labs' Talos provider: runs drain the control-plane Nodes, or no application runs on them"
         ),
         inspect_command="kubectl get pods -A -o wide",
         evaluate=workloads.check_applications,

@@ -45,6 +45,7 @@ from workflows.manifests.admission import protection
 from workflows.plan.undrained import ControlPlaneWorkloads, read_control_plane_workloads
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
+from workflows.site.cluster_parameters import drains_control_plane
 
 _ANY_NAME = ""  # in an access review, it asks about every object of a kind
 
@@ -242,7 +243,7 @@ def _survey_cluster(workload_of: WorkloadLookup, site: Site, cluster: Cluster) -
 def _survey_control_planes(
     client: Client, facts: DoctorFacts, workload_of: WorkloadLookup
 ) -> dict[str, ControlPlaneWorkloads]:
-    """Return what runs on each control plane that has Sidero Labs' Talos provider, by the Cluster's NAMESPACE/NAME."""
+    """Return what runs on each Talos control plane that nothing drains, by the Cluster's NAMESPACE/NAME."""
     site = facts.site
     try:
         self_managed = facts.self_managed_cluster()
@@ -254,6 +255,7 @@ def _survey_control_planes(
         return read_control_plane_workloads(client, workload, manages_itself=cluster is self_managed)
 
     clusters = [cluster for cluster in site.clusters if site.adapter_of(cluster) is TALOS]
+    clusters = [cluster for cluster in clusters if not drains_control_plane(site, cluster)]
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
         results = threads.map(survey, clusters)
     return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}

@@ -1,6 +1,7 @@
 """The applications on control-plane Nodes that are removed without a drain, for `plan` and `doctor`.
 
 Sidero Labs' Talos provider deletes the Node right after the Machine. Cluster API then usually finds no Node to drain.
+A run drains it instead, except in watch mode or if that is turned off.
 """
 
 from collections.abc import Iterator
@@ -11,11 +12,13 @@ from typing import NamedTuple
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
+from guards.core.gate.conditions.drains import drains_pool
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.wording.phrases import format_count
+from guards.drain.pods import has_claims, is_application, workload_of
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
-from guards.kube.fields import get_annotation, get_controller_ref, get_label, get_list, get_str
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
@@ -25,11 +28,9 @@ from workflows.live.insight import Insight, Level
 from workflows.plan.preview import RunPreview
 
 _CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
-DRAIN_HOOK_DOCS = "docs/hooks.md#drain-a-talos-control-plane-node"
-_NO_DRAIN_MESSAGE = "Talos control-plane Nodes are usually not drained"
+DRAIN_DOCS = "docs/providers.md#the-runs-own-drain"
+_NO_DRAIN_MESSAGE = "Neither the provider nor a run drains these Talos control-plane Nodes"
 _NO_DRAIN_IMPACT = "No PodDisruptionBudget applies and no database switches over"
-_IGNORED_OWNERS = ("DaemonSet", "Node", "Job", "Workflow")
-"""Owners whose pods gain nothing from a drain: it skips DaemonSet and static pods, and interrupts jobs anyway."""
 _ALL_NAMESPACES = ""
 _ANY_LABELS = ""
 
@@ -68,7 +69,8 @@ def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[
     """Warn if the rollout replaces control-plane machines whose applications get no drain."""
     snapshot = preview.poll.snapshot
     control_planes = [pool for pool in preview.poll.pools if pool.scope is Scope.CONTROL_PLANE]
-    if not any(deletes_nodes_at_once(pool) and is_outdated(snapshot, pool) for pool in control_planes):
+    pools = [pool for pool in control_planes if deletes_nodes_at_once(pool) and is_outdated(snapshot, pool)]
+    if all(drains_pool(preview.poll.parameters, pool) for pool in pools):
         return
 
     secret_reader = make_secret_reader(management, preview.situation.run_namespace)
@@ -78,7 +80,7 @@ def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[
         yield Insight(
             level=Level.INFO if workloads.read_error else Level.WARNING,
             what=workloads.warning_message,
-            impact=f"{_NO_DRAIN_IMPACT}, except with a hook: {DRAIN_HOOK_DOCS}",
+            impact=f"{_NO_DRAIN_IMPACT}; see {DRAIN_DOCS}",
         )
 
 
@@ -122,34 +124,6 @@ def _accepts_applications(node: Object) -> bool:
 
 def _application_needing_drain(node_name: str, pod: Object) -> _Application | None:
     """Return the pod's application, if the pod runs on this Node and would gain from a drain."""
-    if get_str(pod, "spec", "nodeName") != node_name:
+    if get_str(pod, "spec", "nodeName") != node_name or not is_application(pod):
         return None
-    if get_str(pod, "status", "phase") in ("Succeeded", "Failed"):
-        return None
-    kind, name = _owner_kind_and_name(pod)
-    if kind in _IGNORED_OWNERS:
-        return None
-    if get_annotation(pod, "kubernetes.io/config.mirror"):  # a static pod
-        return None
-
-    namespace = get_str(pod, "metadata", "namespace")
-    volumes = get_list(pod, "spec", "volumes")
-    is_stateless = not any("persistentVolumeClaim" in volume for volume in volumes)
-    # Add-ons such as CoreDNS tolerate the control plane's taint, so nearly every cluster would get the warning.
-    if namespace == "kube-system" and is_stateless:
-        return None
-    return _Application(is_stateless, f"{kind} {namespace}/{name}")
-
-
-def _owner_kind_and_name(pod: Object) -> tuple[str, str]:
-    """Return the kind and name by which the user knows the pod's workload."""
-    owner = get_controller_ref(pod)
-    if owner is None:
-        return "Pod", get_str(pod, "metadata", "name")
-
-    kind = get_str(owner, "kind")
-    name = get_str(owner, "name")
-    template_hash = get_label(pod, "pod-template-hash")
-    if kind == "ReplicaSet" and template_hash:
-        return "Deployment", name.removesuffix(f"-{template_hash}")
-    return kind, name
+    return _Application(not has_claims(pod), workload_of(pod))

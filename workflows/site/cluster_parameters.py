@@ -6,6 +6,8 @@ with separators, or JSON.
 
 from guards.parameters import DEFAULT_REMEDIATIONS, AutomaticRuns
 from guards.shared.check_specs import encode_checks
+from guards.shared.drain import DRAIN_RULE, is_drain_enabled
+from guards.shared.preconditions import is_waived, parse_preconditions
 from guards.shared.storage import encode_storage, encode_volumes
 from workflows.site.check_levels import collect_cluster_checks
 from workflows.site.hook_levels import hooks_parameter
@@ -75,10 +77,29 @@ def _automatic_runs(site: SiteKeys, cluster: Cluster) -> AutomaticRuns:
     return AutomaticRuns.TRIGGER if site.has_trigger else AutomaticRuns.NONE
 
 
+def drains_nodes(site: SiteKeys, cluster: Cluster) -> bool:
+    """Return whether the cluster's runs drain the Nodes that Cluster API would not. Any Machine can become one."""
+    probes = parse_preconditions(_enabled_probes(site, cluster)).probes
+    return site.enforces(cluster) and is_drain_enabled(probes, site.waivers_of(cluster))
+
+
+def drains_control_plane(site: SiteKeys, cluster: Cluster) -> bool:
+    """Return the same for the control plane. Unless the file names that, any pool's waiver may be meant for it."""
+    waivers = site.waivers_of(cluster)
+    if cluster.control_plane:
+        is_off = is_waived(waivers, DRAIN_RULE, cluster.control_plane.name)
+    else:
+        is_off = any(waiver.startswith(DRAIN_RULE) for waiver in waivers)
+    return drains_nodes(site, cluster) and not cluster.exempt.control_plane and not is_off
+
+
+def _enabled_probes(site: SiteKeys, cluster: Cluster) -> str:
+    return site.preconditions_of(cluster).probes_with(storage=bool(cluster_storage_entries(site, cluster)))
+
+
 def _gate_parameters(site: SiteKeys, cluster: Cluster) -> dict[str, str]:
     parameters = {}
-    has_storage = bool(cluster_storage_entries(site, cluster))
-    if probes := site.preconditions_of(cluster).probes_with(storage=has_storage):
+    if probes := _enabled_probes(site, cluster):
         parameters["preconditions"] = probes
     if site.reboots_hosts(cluster):
         parameters["rebootFreed"] = "true"

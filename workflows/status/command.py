@@ -157,6 +157,7 @@ def explain(
     """Explain why a rollout is held or stalled, and print the commands to run next."""
     from workflows.live.hook_log import read_hook_log
     from workflows.live.last_failure import find_run_with_failed_hook
+    from workflows.live.notices.cordons import leftover_cordon_notices
     from workflows.live.notices.runs import read_mutex_notices
     from workflows.live.notices.storage import blocking_volume_notices, missing_copy_notices
     from workflows.status.advice_text import render_advice
@@ -168,6 +169,7 @@ def explain(
         hook_log = read_hook_log(client, situation.run_namespace, find_run_with_failed_hook(situation))
         blocker_notices = tuple(read_mutex_notices(client, situation))
         blocker_notices += tuple(blocking_volume_notices(client, situation))
+        blocker_notices += tuple(leftover_cordon_notices(client, situation))
         storage_notices = tuple(missing_copy_notices(client, situation))
         advice = build_advice(situation, storage_notices, blocker_notices, hook_log)
 

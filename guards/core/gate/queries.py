@@ -22,6 +22,7 @@ from guards.core.workloads import WorkloadQueries
 
 _MAX_EXTRA_BASELINES = 2
 """How many further baselines are read in case the controller picks another machine than the expected one."""
+_LAST_WAITS = ("baseline", "hook", "undrained-node")
 _BASELINE_LEAD_TIME = timedelta(minutes=5)
 """How long before the end of a removal's waits the run begins to read its baseline."""
 
@@ -56,7 +57,7 @@ def _is_survey_due(poll: Poll) -> bool:
             waits = waits_of_removal(turn, removal)
             if any(map(is_whole_cluster_wait, waits)):
                 return True
-            awaits_only_reads_and_hooks = bool(waits) and all(wait.rule in ("baseline", "hook") for wait in waits)
+            awaits_only_reads_and_hooks = bool(waits) and all(wait.rule in _LAST_WAITS for wait in waits)
             is_next = awaits_only_reads_and_hooks or (not waits and removal in turn.allowed_removals)
             if is_next and needs_survey(poll, turn.pool, removal):
                 return True

@@ -4,6 +4,7 @@ At each poll, `advance` updates the run state with `tracking/`, and `decide` app
 
 - Whether a run starts: `preflight`, and `preflight_waits` if it polls again first
 - When hooks run: `rounds`. What they receive: `hook_calls`
+- When the run's own drain begins, ends and fails: `draining`
 - When a suspended run continues: `standby`
 - The public guards, which have only one poll: `moment`
 - Log lines, status messages and notifications: `guards.core.wording.run`

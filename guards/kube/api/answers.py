@@ -58,6 +58,17 @@ def verify_deletion(response: Response, action: str, api_version: str, kind: str
         raise Unreachable(f"{action}: the answer is a {kind} of UID {_excerpt(str(actual_uid))}, expected {uid}")
 
 
+def read_eviction_refusal(response: Response, action: str) -> str:
+    """Return why an eviction was refused for now, or "" if it was accepted. Its causes name the budget."""
+    if response.status != 429:
+        parse_document(response, action, "v1", "Status")
+        return ""
+    match _parse_json_object(response, action, "Status"):
+        case {"details": {"causes": [{"message": str(cause)}, *_]}}:
+            return _excerpt(cause)
+    return _error_message(response.body)
+
+
 def _parse_json_object(response: Response, action: str, kind: str) -> Object:
     try:
         body = parse_strict_json(response.body)

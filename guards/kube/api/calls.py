@@ -107,13 +107,20 @@ class RequestSender:
             else:
                 return answers.require_success(response, action)
 
-    def write[T](
-        self, method: str, path: str, body: Body, action: str, parse_response: Callable[[Response, str], T]
+    def write[T](  # noqa: PLR0913 - the last is an optional keyword
+        self,
+        method: str,
+        path: str,
+        body: Body,
+        action: str,
+        parse_response: Callable[[Response, str], T],
+        *,
+        allowed_statuses: frozenset[int] = frozenset(),
     ) -> T:
         """Send a write request exactly once, without retries.
 
         The function `parse_response` turns a 2xx response into the return value. It raises Unreachable if the
-        response is not the expected one.
+        response is not the expected one. It also gets the responses with one of the `allowed_statuses`.
         """
         unknown_outcome = f"{action}: whether it was done is unknown"
         try:
@@ -121,7 +128,7 @@ class RequestSender:
         except Unreachable as error:
             raise Unreachable(f"{unknown_outcome}: {self.connection.server_url}: {error}") from error
 
-        if 200 <= response.status < 300:
+        if 200 <= response.status < 300 or response.status in allowed_statuses:
             return parse_response(response, unknown_outcome)
         if response.status == 401:
             self.connection.reload_credentials()  # for the next call; this one is not repeated

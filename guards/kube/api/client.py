@@ -31,6 +31,7 @@ _STRICT = {"fieldValidation": "Strict"}
 _STRICT_DRY_RUN = {**_STRICT, "dryRun": "All"}
 _WATCH_GRACE_SECONDS = 10  # a watch may outlast its timeout by this, so that the API server ends it and not the client
 
+_POD = Kind("Pod", "", "pods", ("v1",))
 _REVIEW_API_VERSION = "authorization.k8s.io/v1"
 
 
@@ -221,6 +222,20 @@ class Client:
             answers.verify_deletion(response, unknown_outcome, api_version(kind, version), kind.name, uid)
 
         self._calls.write("DELETE", api_path(kind, version, namespace, name), options, action, verify)
+
+    def evict(self, namespace: str, name: str, uid: str) -> str:
+        """Evict the pod with this UID. Return why that is refused for now, as by a PodDisruptionBudget, or ""."""
+        body = {
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": name, "namespace": namespace},
+            "deleteOptions": {"preconditions": {"uid": uid}},
+        }
+        path = f"{api_path(_POD, 'v1', namespace, name)}/eviction"
+        action = f"evict pod {namespace}/{name}"
+        return self._calls.write(
+            "POST", path, body, action, answers.read_eviction_refusal, allowed_statuses=frozenset({429})
+        )
 
     # -- Clock
 

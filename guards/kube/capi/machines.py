@@ -58,7 +58,14 @@ from guards.kube.fields import (
 )
 from guards.kube.ports import Object
 from guards.parameters import RequiredCondition, Role, Scope, required_condition_types
-from guards.shared.naming import CONTROL_PLANE_LABEL, DELETE_MACHINE, ETCD_LEAVING, PAUSED_ANNOTATION, SKIP_REMEDIATION
+from guards.shared.naming import (
+    CONTROL_PLANE_LABEL,
+    DELETE_MACHINE,
+    ETCD_LEAVING,
+    PAUSED_ANNOTATION,
+    SKIP_DRAIN,
+    SKIP_REMEDIATION,
+)
 from guards.shared.values import Ready, Reference
 
 _FIRST_RECONCILE_GRACE = timedelta(minutes=1)
@@ -180,6 +187,7 @@ def parse_machine(
         remediation_blocked_reasons=tuple(find_remediation_blockers(machine, version)),
         skips_remediation=get_annotation(machine, SKIP_REMEDIATION) is not None,
         has_delete_annotation=get_annotation(machine, DELETE_MACHINE) is not None,
+        skips_drain=get_annotation(machine, SKIP_DRAIN) is not None,
         is_leaving_etcd=get_annotation(machine, ETCD_LEAVING) == "true",
         has_failed_health_condition=is_failing(machine, conditions_path),
         remediation_requested_at=machine_health.remediation_request_time(machine, conditions_path),

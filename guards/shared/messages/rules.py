@@ -40,7 +40,7 @@ RuleId = Literal[
     # PRECONDITION_RULES
     "minor-skip", "downgrade", "kubelet-skew", "version-skew", "talos-config", "removed-flag", "missing-template",
     "missing-secret", "host-match", "host-power", "host-contention", "host-provider", "missing-image",
-    "disruption-budget", "unguarded-volume", "local-volume", "last-copy", "storage-setup",
+    "disruption-budget", "unguarded-volume", "local-volume", "last-copy", "storage-setup", "undrained-node",
 ]  # fmt: skip
 """The type of `Finding.rule`: mypy rejects a finding whose rule is not registered below.
 
@@ -374,6 +374,13 @@ PRECONDITION_RULES = {
     "local-volume": RuleTraits(),
     "last-copy": RuleTraits(),
     "storage-setup": RuleTraits(),
+    "undrained-node": RuleTraits(
+        is_routine=True,
+        headline="The next machine's Node cannot be drained",
+        waiting_for_phrase="the drain of the next machine's Node",
+        may_be_caused_by_hooks=False,
+        has_wait_notice=True,
+    ),
 }
 """The ways in which a precondition can fail, keyed by rule ID.
 

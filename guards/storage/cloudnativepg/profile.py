@@ -73,7 +73,6 @@ def profile(entry: StorageEntry) -> StorageProfile:
         },
         read_access_rules=_read_access_rules(entry),
         write_access_rules=_write_access_rules(entry.namespace) if wiped else (),
-        skipped_drain_message="a primary there gets no switchover, and asynchronous replicas can lack its last commits",
         manual_cleanup_message="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )

@@ -293,7 +293,7 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts: &preflight-volumeMounts
+      volumeMounts:
       - {name: tmp, mountPath: /tmp}
       - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
       - {name: hosts, mountPath: /var/run/capi-rollout/hosts, readOnly: true}
@@ -349,7 +349,12 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts: *preflight-volumeMounts
+      volumeMounts: &control-plane-volumeMounts
+      - {name: tmp, mountPath: /tmp}
+      - {name: checks-1, mountPath: /var/run/capi-rollout/checks/capi-rollout-kubeconfigs, readOnly: true}
+      - {name: hosts, mountPath: /var/run/capi-rollout/hosts, readOnly: true}
+      - {name: drain, mountPath: /var/run/capi-rollout/checks/capi-rollout-drain, readOnly: true}
+      - {name: talosctl, mountPath: /var/run/capi-rollout/talosctl}
     outputs: &control-plane-outputs
       parameters:
       - name: summary
@@ -367,6 +372,7 @@ spec:
         defaultMode: 288
         optional: true
         secretName: "{{=inputs.parameters.replaceMachine != '' || workflow.outputs?.parameters?.asksEtcd == '1' ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}"
+    - {name: drain, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-drain}}
     - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
@@ -594,7 +600,7 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts: *preflight-volumeMounts
+      volumeMounts: *control-plane-volumeMounts
     outputs: *control-plane-outputs
     metadata: {annotations: {workflows.argoproj.io/progress: "0/1000"}}
     retryStrategy: *verdict-retryStrategy
@@ -606,6 +612,7 @@ spec:
         defaultMode: 288
         optional: true
         secretName: "{{=workflow.outputs?.parameters?.asksEtcd == '1' ? 'capi-rollout-talos' : 'capi-rollout-no-secret'}}"
+    - {name: drain, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-drain}}
     - {name: talosctl, emptyDir: {sizeLimit: "512Mi"}}
     sidecars: *try-talosctl-sidecars
     serviceAccountName: capi-rollout-runner
@@ -628,7 +635,9 @@ spec:
       resources: *verdict-resources
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
       source: "{{inputs.parameters}}"
-      volumeMounts: [{name: tmp, mountPath: /tmp}]
+      volumeMounts:
+      - {name: tmp, mountPath: /tmp}
+      - {name: drain, mountPath: /var/run/capi-rollout/checks/capi-rollout-drain, readOnly: true}
     outputs:
       parameters:
       - name: summary
@@ -668,7 +677,9 @@ spec:
         gauge: {realtime: false, value: "{{outputs.parameters.down}}"}
         help: The most machines of one budget that were down at once in the last run.
         labels: *capi_rollout_machines_total-labels
-    volumes: [{name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}]
+    volumes:
+    - {name: tmp, emptyDir: {medium: Memory, sizeLimit: "16Mi"}}
+    - {name: drain, secret: {defaultMode: 288, optional: true, secretName: capi-rollout-drain}}
     serviceAccountName: capi-rollout-runner
     automountServiceAccountToken: true
     daemon: false

@@ -120,7 +120,7 @@ def test_metal3_cleans_unless_that_is_known_to_be_disabled(probed, of_machine, o
         ({"health_checks": (MachineHealthCheck("all", None, ("w-1", "w-2")),)}, []),
         ({**ON_KUBEADM, "health_checks": (MachineHealthCheck("all", None, ("cp-1",)),)}, ["health-check/all"]),
         ({**ON_KUBEADM, "health_checks": (MachineHealthCheck("stateless", None, ("cp-2",)),)}, []),
-        ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "talos"}}, ["cloudnativepg/drain"]),
+        ({"on": "cp-1", "cp": OLD, "cp_pool": {"provider": "talos"}}, []),  # the run drains that Node
         (ON_KUBEADM, []),
     ],
 )

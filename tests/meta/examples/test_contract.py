@@ -11,7 +11,7 @@ import yaml
 from guards.shared.argo.hooks import HOOK_INPUTS, Phase
 
 
-@pytest.mark.parametrize("name", ["drain", "etcd_snapshot", "silence"])
+@pytest.mark.parametrize("name", ["etcd_snapshot", "silence"])
 def test_config_example_in_each_ready_made_hooks_docstring_names_real_hooks_and_valid_inputs(name: str) -> None:
     module = importlib.import_module(f"examples.hooks.{name}")
     (block,) = re.findall(r"^    hooks:\n(?:     .*\n)+", module.__doc__, re.MULTILINE)

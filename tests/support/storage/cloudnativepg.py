@@ -99,7 +99,11 @@ class World:
 
     def pod(self, name: str, node: str = "", *, is_ready: bool = False, **container: Any) -> None:
         statuses = {"containerStatuses": [{"name": "postgres"} | container]} if container else {}
-        self.add("pods", name, "db", self.owned(name), spec={"nodeName": node}, status=ready(is_ready) | statuses)
+        cluster = name.rpartition("-")[0]
+        head = self.owned(name)
+        role = "primary" if self.objects["clusters", cluster]["status"].get("currentPrimary") == name else "replica"
+        head["labels"] |= {"cnpg.io/cluster": cluster, "cnpg.io/podRole": "instance", "cnpg.io/instanceRole": role}
+        self.add("pods", name, "db", head, spec={"nodeName": node}, status=ready(is_ready) | statuses)
 
     def status(self, name: str = "pg", **fields: Any) -> None:
         self.objects["clusters", name]["status"] |= fields

@@ -22,6 +22,7 @@ from guards.kube.access import CAPI_GROUP, LEASE, SECRET
 from guards.kube.api.client import Client
 from guards.kube.api.connect import connect
 from guards.kube.errors import Forbidden
+from guards.shared.drain import DRAIN_SECRET
 from guards.shared.node_test import DAEMON_SET, NAMESPACE, RESOLVER_DAEMON_SET
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.local_volumes import read_local_volumes
@@ -145,7 +146,7 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
     lab.connect("--yes", **EVERYTHING)
     site = load(lab.site)
     accounts = required_accounts(site, site.clusters[0])
-    assert [each.name for each in accounts] == [READER_ACCOUNT, ROOK, HOOK]
+    assert [each.name for each in accounts] == [READER_ACCOUNT, ROOK, HOOK, DRAIN_SECRET]
     for account, namespace in ((account, namespace) for account in accounts for namespace in NAMESPACES):
         assert lab.rights(account.kubeconfig_secret_name, namespace) == {
             (verb, grant.group, resource, name)
@@ -185,9 +186,9 @@ def test_accounts_have_exactly_their_rights_from_connect_through_narrowing_and_g
 
     kubectl(lab.workload, "apply", "-f", "-", given=lab.connect("--print", **EVERYTHING))
     lab.connect("--store-only", **EVERYTHING)
-    assert (sorted(lab.stored()), lab.faults()) == ([HOOK, KUBECONFIGS_SECRET, ROOK], [])
+    assert (sorted(lab.stored()), lab.faults()) == ([DRAIN_SECRET, HOOK, KUBECONFIGS_SECRET, ROOK], [])
 
-    assert len(lab.tokens) == 6
+    assert len(lab.tokens) == 8
     assert not [token for token in lab.tokens if token[-40:] in lab.printed]
 
 

@@ -37,12 +37,15 @@ def operator() -> str:
 
 
 @contextmanager
-def running(lab: Lab, instances: int = 3, volumes: int = 1) -> Iterator[None]:
+def running(lab: Lab, instances: int = 3, volumes: int = 1, *, is_synchronous: bool = True) -> Iterator[None]:
     """Start DNS, the operator and the database, unless they run. New workers get volumes until the block ends."""
     cluster = replace(lab.workload, namespace="")
     cluster("apply", "-f", "-", stdin=manifest("dns.yaml", image=upgradable.COREDNS))
     cluster("apply", "--server-side", "-f", "-", stdin=operator())
-    database = manifest("database.yaml", image=upgradable.POSTGRES, port=PORT, instances=instances)
+    synchronous = "synchronous: {method: any, number: 1, dataDurability: required}" if is_synchronous else ""
+    database = manifest(
+        "database.yaml", image=upgradable.POSTGRES, port=PORT, instances=instances, synchronous=synchronous
+    )
     wait_for("the operator accepts the database", lambda: cluster("apply", "-f", "-", stdin=database))
     with closing(Server(lab.api_address, lab.api_tls())) as api, Provisioner(api, volumes):
         wait_for("the database is healthy", lambda: is_healthy(lab))

@@ -1,4 +1,4 @@
-# Instances on the workers' own disks. A commit needs the primary and one replica.
+# Instances on the workers' own disks. If they are synchronous, a commit needs the primary and one replica.
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: local}
@@ -13,7 +13,7 @@ spec:
   imageName: ${image}
   storage: {size: 1Gi, storageClass: local}
   postgresql:
-    synchronous: {method: any, number: 1, dataDurability: required}
+    ${synchronous}
     pg_hba: [host app app all trust]
 ---
 apiVersion: v1

@@ -60,9 +60,17 @@ def test_preconditions_get_their_reads() -> None:
 
 def test_file_without_preconditions_gets_the_reads_of_them_all() -> None:
     found = site()
-    (reader,) = required_accounts(found, found.clusters[0])
+    reader, _drain = required_accounts(found, found.clusters[0])
     resources = {resource for grant in reader.grants for resource in grant.resources}
     assert {"poddisruptionbudgets", "pods", "persistentvolumes", "daemonsets", "pods/log"} <= resources
+
+
+def test_drain_has_an_account_of_its_own_unless_it_is_waived() -> None:
+    assert rights(preconditions={"localVolumes": True})["capi-rollout-drain"] == [
+        "list, patch nodes in the whole cluster",
+        "create pods/eviction in the whole cluster",
+    ]
+    assert list(rights(preconditions={"localVolumes": True, "waive": ["undrained-node"]})) == [READER_ACCOUNT]
 
 
 def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> None:
@@ -78,7 +86,7 @@ def test_hooks_of_one_name_get_an_account_for_each_phase_also_in_a_pool() -> Non
 @pytest.mark.parametrize("kind", ["rook", "longhorn", "cloudnativepg"])
 def test_reading_and_changing_a_storage_system_are_separate_accounts(kind: str, disks: str) -> None:
     found = site(storage=[{"kind": kind, "disks": disks}])
-    reader, *changers = required_accounts(found, found.clusters[0])
+    reader, *changers, _drain = required_accounts(found, found.clusters[0])
     assert {verb for grant in reader.grants for verb in grant.verbs} == {"get", "list"}
     assert AccessRule("", ("nodes",), ("get",)) in reader.grants
     assert list(admin_warnings([reader], {})) == []

@@ -299,7 +299,7 @@ def test_python_api_connects_the_hooks_of_a_program_and_needs_yes_for_admin(worl
         connect_cluster(own, kubeconfig="management")
     assert world.writes == []
     assert connect_cluster(own, kubeconfig="management", yes=True)[0].startswith("warning: ")
-    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK], HOOK: [KEY]}
+    assert keys(world) == {KUBECONFIGS_SECRET: [KEY, MARK], HOOK: [KEY], "capi-rollout-drain": [KEY]}
     assert connect_cluster(own, kubeconfig="management") == []
 
 

@@ -64,14 +64,16 @@ def test_linstor_is_proposed_in_the_namespace_of_its_controller_and_said_to_be_u
     assert note.endswith('- {kind: linstor, namespace: "linbit-sds", disks: wiped|kept}')
 
 
-def test_linstor_entry_gets_the_proxy_of_one_service_after_consent_and_no_second_account(world: World) -> None:
+def test_linstor_entry_gets_the_proxy_of_one_service_after_consent_and_no_storage_account(world: World) -> None:
     world.configure(storage=[{"kind": "linstor", "disks": "wiped", "namespace": "shop"}])
     assert world.refused()[1].endswith("rerun with --yes")
     assert "DRBD's shared secrets" in world.connect("--yes").stderr
     proxy = {"apiGroups": [""], "resources": ["services/proxy"], "verbs": ["get"]}
     role = world.workload.all("Role")["Role/shop/capi-rollout-reader"]
     assert role["rules"] == [proxy | {"resourceNames": ["linstor-controller:3370"]}]
-    assert list(world.workload.all("ServiceAccount")) == ["ServiceAccount/kube-system/capi-rollout-reader"]
+    assert list(world.workload.all("ServiceAccount")) == [
+        f"ServiceAccount/kube-system/capi-rollout-{name}" for name in ("reader", "drain")
+    ]
 
 
 def test_entry_for_one_namespace_leaves_the_databases_of_the_others_to_propose(world: World) -> None:

@@ -30,7 +30,7 @@ def results(world: World) -> list[str]:
 def test_missing_connection_fails_only_if_the_config_file_needs_an_account(world: World) -> None:
     assert results(world) == ["unknown"]
     world.configure(preconditions={"localVolumes": True})
-    assert results(world) == ["unknown", "bad"]
+    assert results(world) == ["unknown", "bad", "bad"]
     world.configure(clusters=[cluster(enforce=False)])
     assert results(world) == ["good"]
 
@@ -52,7 +52,7 @@ def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) 
     (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
     world.connect("--yes")
     world.workload.seen.clear()
-    assert results(world) == ["good"]
+    assert results(world) == ["good", "good"]
     proofs = [request for request in world.workload.seen if b'"resource": "secrets"' in request.body]
     assert len(proofs) == 2  # one for the check `connection`, and one for the three surveys
 
@@ -60,23 +60,23 @@ def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) 
 def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_repeated(world: World) -> None:
     world.connect()
     (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
-    ((result, seen),) = rows(world, "connection")
-    assert result == "bad"
+    (result, seen), drain = rows(world, "connection")
+    assert (result, drain[0]) == ("bad", "bad")
     assert [each for each in ("poddisruptionbudgets", "persistentvolumes", "daemonsets") if each not in seen] == []
     assert "bad" in [result for result, _ in rows(world, "node-test")]
     world.connect("--yes")
-    assert results(world) == ["good"]
+    assert results(world) == ["good", "good"]
 
 
 def test_workloads_key_needs_rights_that_connect_grants(world: World) -> None:
     world.configure(preconditions={"allVolumes": True})
     world.connect()
     world.configure(preconditions={"allVolumes": True, "workloads": True})
-    ((result, seen),) = rows(world, "connection")
+    (result, seen), _drain = rows(world, "connection")
     assert result == "bad"
     assert "may not list daemonsets.apps" in seen
     world.connect()
-    assert results(world) == ["good"]
+    assert results(world) == ["good", "good"]
 
 
 def test_revoked_account_fails_and_what_cannot_be_asked_is_no_pass(world: World) -> None:

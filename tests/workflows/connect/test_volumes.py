@@ -58,7 +58,7 @@ def test_doctor_asks_about_a_system_without_volumes_with_the_runs_account(init):
     init.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
     entry, _check = printed_lines(init.run("init").stderr)
     init.connect("--yes")
-    (role,) = init.workload.all("ClusterRole").values()
+    role = init.workload.all("ClusterRole")["ClusterRole/capi-rollout-reader"]
     assert {"apiGroups": ["piraeus.io"], "resources": ["linstorsatellites"], "verbs": ["list"]} in role["rules"]
     assert doctor_row(init)["result"] == "bad"
     paste(init.folder / "rollout.yaml", *entry)

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.support.checks.sources import kubeconfig as stored_kubeconfig
 from tests.support.cli.doctor import doctor as doctor
@@ -67,6 +68,19 @@ def test_doctor_warns_of_an_empty_node_without_a_taint(doctor: Run, cluster: Ins
     code, (row,) = problems(doctor, "undrained")
     assert code == 0
     assert "scheduled there" in row
+
+
+@pytest.mark.parametrize(
+    ("waivers", "is_named"), [([], False), (["undrained-node"], True), (["undrained-node/*"], True)]
+)
+def test_doctor_names_none_that_runs_drain(
+    doctor: Run, cluster: Installation, folder: Path, waivers: list[str], is_named: bool
+) -> None:
+    config = yaml.safe_load((folder / "rollout.yaml").read_text())
+    config["preconditions"] |= {"localVolumes": True, "waive": waivers}
+    (folder / "rollout.yaml").write_text(yaml.safe_dump(config))
+    cluster.objects += [*HARMLESS, *APPLICATIONS]
+    assert (NAMED in str(problems(doctor, "undrained")[1])) is is_named
 
 
 def test_unreadable_pods_are_no_pass(doctor: Run, cluster: Installation) -> None:

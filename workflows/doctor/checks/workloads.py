@@ -14,8 +14,9 @@ from guards.kube.capi.control_planes.talos import TALOS
 from workflows.connect.volumes import VolumeSurvey, machine_holds_note
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity, good, warning_row
-from workflows.plan.undrained import DRAIN_HOOK_DOCS, ControlPlaneWorkloads
+from workflows.plan.undrained import DRAIN_DOCS, ControlPlaneWorkloads
 from workflows.site import Cluster, Site
+from workflows.site.cluster_parameters import drains_control_plane
 
 _ENABLE_WORKLOADS_ADVICE = "set preconditions.workloads: true in rollout.yaml,\nthen run `capi-rollout install`"
 
@@ -27,7 +28,9 @@ def check_applications(facts: DoctorFacts) -> Iterator[ResultRow]:
         yield good("not needed: no control plane has Sidero Labs' Talos provider")
     for cluster in clusters:
         name = f"{cluster.namespace}/{cluster.name}"
-        if name in facts.undrained_workloads:  # `install` omits a cluster that awaits `connect`
+        if drains_control_plane(facts.site, cluster):
+            yield good("runs drain the control-plane Nodes").for_cluster(name)
+        elif name in facts.undrained_workloads:  # `install` omits a cluster that awaits `connect`
             yield _check_undrained(facts.site, cluster, facts.undrained_workloads[name]).for_cluster(name)
 
 
@@ -36,7 +39,9 @@ def _check_undrained(site: Site, cluster: Cluster, undrained: ControlPlaneWorklo
     if not undrained.warning_message:
         return good("the control-plane Nodes are tainted, and run no application")
     if not undrained.read_error:
-        return warning_row(undrained.warning_message, f"move the applications to workers,\nor follow {DRAIN_HOOK_DOCS}")
+        return warning_row(
+            undrained.warning_message, f"move the applications to workers,\nor let runs drain them: {DRAIN_DOCS}"
+        )
 
     # The pods could not be read.
     if not site.enforces(cluster):

@@ -27,6 +27,7 @@ from guards.parameters import CONTRACT, KNOBS, SCOPES, USER_PARAMETER_SPECS
 from guards.shared.argo.stages import MACHINE_WEIGHT
 from guards.shared.argo.step_names import ASKS_ETCD_OUTPUT, WAIT_STEP
 from guards.shared.check_specs import SECRETS_FOLDER
+from guards.shared.drain import DRAIN_SECRET
 from guards.shared.naming import HOSTS_FOLDER, NOTIFY_FOLDER, TALOS_FOLDER, settings_configmap_name
 from guards.shared.parameter_specs import ENV_PREFIX
 from guards.shared.workload_access import KUBECONFIGS_SECRET
@@ -36,6 +37,7 @@ from workflows.manifests.metadata import REMEDIATOR_ACCOUNT
 from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 from workflows.manifests.settings import format_site_values
 from workflows.site import Site
+from workflows.site.cluster_parameters import drains_nodes
 
 OUTPUTS_FOLDER = "/tmp/outputs"  # noqa: S108 - in the pod, an emptyDir
 FIXED_STEP_INPUTS = {
@@ -107,6 +109,8 @@ def build_step_template(  # noqa: PLR0913 - one switch for each kind of Secret
         volumes += _build_notification_volumes(site)
     if may_remediate or runs_checks or verb == "preflight":
         volumes += _build_check_volumes(site, verb)
+    if verb in (*SCOPES, "report") and any(drains_nodes(site, cluster) for cluster in site.clusters):
+        volumes.append(_secret_volume("drain", f"{SECRETS_FOLDER}/{DRAIN_SECRET}", DRAIN_SECRET))
 
     return build_guards_script(
         site,

@@ -13,6 +13,7 @@ from ci.image.debian import HOST
 
 CURRENT = f"localhost/kind-node:{pins()['K8S_VERSION']}"
 PREVIOUS = f"localhost/kind-node:{pins()['K8S_PREVIOUS_VERSION']}"
+WITH_DATABASE = "localhost/kind-node:database"
 WITH_ROOK = "localhost/kind-node:rook"
 WITH_PYTHON = "localhost/kind-node:python"
 PYTHON = "localhost/python:3.11"
@@ -31,17 +32,28 @@ def provide() -> None:
     """Build both images of an upgrade from the offline node image, once per Docker daemon."""
     if docker.shows("docker", "images", "--quiet", PREVIOUS):
         return
+    provide_database()
     with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
         scratch = Path(name)
         # During the upgrade, nodes of either version run kube-proxy of the other.
         for reference, program, path in images.kubernetes_programs(BIN / "previous", pins()["K8S_PREVIOUS_VERSION"]):
             images.archive(scratch, reference, program if program == "etcd" else f"previous/{program}", path)
+        folders = {"bin": BIN, "images": scratch, "here": Path(__file__).parent}
+        derive(CURRENT, WITH_DATABASE, folders, "add_previous")
+        derive(PREVIOUS, CURRENT, folders, "downgrade")
+
+
+def provide_database() -> None:
+    """Build the image with CloudNativePG and CoreDNS from the offline node image, once per Docker daemon."""
+    if docker.shows("docker", "images", "--quiet", WITH_DATABASE):
+        return
+    with tempfile.TemporaryDirectory(dir=images.FETCHED) as name:
+        scratch = Path(name)
         images.archive(scratch, COREDNS, "coredns", "coredns")
         operator(scratch)
         postgres(scratch)
         folders = {"bin": BIN, "images": scratch, "fetched": images.FETCHED, "here": Path(__file__).parent}
-        derive(CURRENT, images.NODE, folders, "add_programs")
-        derive(PREVIOUS, CURRENT, folders, "downgrade")
+        derive(WITH_DATABASE, images.NODE, folders, "add_database")
 
 
 def provide_python() -> None:

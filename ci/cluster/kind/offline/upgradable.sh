@@ -3,9 +3,13 @@
 set -euo pipefail
 cd /from
 
-add_programs() {
-  mkdir /programs/{previous,postgres}
+add_previous() {
+  mkdir /programs/previous
   install bin/previous/kube-* /programs/previous/
+  import_images
+}
+add_database() {
+  mkdir /programs/postgres
   install bin/{cnpg-manager,coredns} /programs/
   tar --extract --file fetched/postgres.tar --directory /programs/postgres ./{bin,lib,usr} --wildcards './lib64*'
   mkdir /var/lib/local-volume # /var is the node's own disk, and goes with it

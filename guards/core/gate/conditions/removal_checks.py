@@ -132,7 +132,7 @@ def check_waits_for_machines(
 
 
 def _last_disturbance_time(poll: Poll, pool: Pool, started_replacements: list[Replacement]) -> datetime | None:
-    """Return the last time that a machine joined, failed or recovered, or that an open replacement advanced.
+    """Return the last time that a machine joined, failed, recovered or was drained, or a replacement advanced.
 
     Health checks must pass for `stableFor` after that time, because they may be slow to notice the change.
     """
@@ -143,6 +143,8 @@ def _last_disturbance_time(poll: Poll, pool: Pool, started_replacements: list[Re
     for machine in poll.snapshot.machines:
         if machine.node_name and not _is_scale_up(poll, machine):
             times.append(machine.ready_since)
+
+    times += [each.drain.ended_at for each in poll.run_state.preparations.values() if each.drain]
 
     # In the pool itself, even a machine from a scale-up counts.
     times += [machine.ready_since for machine in poll.snapshot.machines_in_pool(pool) if machine.node_name]

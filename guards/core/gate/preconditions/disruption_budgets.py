@@ -12,12 +12,12 @@ from itertools import combinations
 
 from guards.core.model import Machine, Pool
 from guards.core.outcomes import PreconditionOutcome, Status
+from guards.shared.drain import DRAIN_LABEL
 from guards.shared.labels import Selector
 from guards.shared.messages.remedies import Remedy, in_workload_cluster, inspection_remedy, safe_remedy
 from guards.shared.values import Ready
 
 _FINISHED_PHASES = ("Succeeded", "Failed")
-DRAIN_LABEL = "cluster.x-k8s.io/drain"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)  # hashed by identity: two replicas can look alike

@@ -48,7 +48,7 @@ def with_preparations(poll: Poll) -> Poll:
     latest.update(_new_preparations(poll))
     preparations = {}
     for machine_name, preparation in latest.items():
-        if not _has_departed(poll, machine_name, preparation):
+        if not has_departed(poll, machine_name, preparation):
             preparations[machine_name] = _update_hold(poll, machine_name, preparation)
 
     suspected_hooks = _find_suspected_hooks(poll, preparations)
@@ -79,6 +79,8 @@ def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
                 hold_measured_since=now,
                 repeat_count=repeat_count,
                 workload_baseline=find_baseline(poll, round_.machine_name),
+                drain=previous.drain if previous else None,
+                was_drained=bool(previous and previous.drain),
             ),
         )
 
@@ -92,7 +94,7 @@ def _describe_hooks(round_: Round) -> str:
     return " and ".join(descriptions)
 
 
-def _has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
+def has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> bool:
     """Return whether the machine is gone, or its removal or update has begun since these hooks were called."""
     machine = poll.snapshot.find_machine(machine_name)
     if machine is None:

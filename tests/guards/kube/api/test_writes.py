@@ -273,6 +273,18 @@ def test_update_response_with_different_object_reports_unknown_outcome(
         UPDATE.send(client)
 
 
+# evict
+
+
+def test_eviction_names_the_uid_and_returns_the_budget_that_refuses_it(client: Client, server: Faulty) -> None:
+    cause = {"reason": "DisruptionBudget", "message": "The disruption budget web needs 1 healthy pods"}
+    server.script = [reply(429, GONE | {"status": "Failure", "details": {"causes": [cause]}}), reply(201, GONE)]
+    assert [client.evict("shop", "web", "u-1") for _ in range(2)] == [cause["message"], ""]
+    request = server.seen[-1]
+    assert (request.method, request.path) == ("POST", "/api/v1/namespaces/shop/pods/web/eviction")
+    assert json.loads(request.body)["deleteOptions"] == {"preconditions": {"uid": "u-1"}}
+
+
 # delete
 
 

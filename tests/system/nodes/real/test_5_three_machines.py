@@ -6,7 +6,6 @@ Each test can run alone. With KEEP_LAB=1, the cluster stays for the next attempt
 import os
 import re
 import shutil
-import textwrap
 from collections.abc import Iterator
 from contextlib import closing
 
@@ -15,7 +14,7 @@ import yaml
 
 from ci.cluster.kind.offline import images
 from ci.cluster.nodes import lab as nodes
-from examples.hooks import drain
+from guards.shared.naming import SKIP_DRAIN
 from tests.system.nodes.client import Repeated, Server
 from tests.system.nodes.lab import Lab, Object, execute, holds, manifest, wait_for
 from tests.system.nodes.observation import observed
@@ -58,24 +57,17 @@ def applications_work(lab: Lab) -> bool:
 
 
 def install(lab: Lab, **settings: object) -> None:
-    """Install a new user's config, with the drain hook and these settings on its cluster."""
+    """Install a new user's config, with these settings on its cluster, and turn off Cluster API's drain."""
     path = lab.folder / "rollout.yaml"
     path.unlink(missing_ok=True)
     assert lab.shell(f"capi-rollout init --image {nodes.PRELOADED_IMAGE} --install-crd").wait() == 0
     site = yaml.safe_load(path.read_text())
     site["preconditions"] = {"images": False}  # it would contact public registries
     site["syncPeriod"] = "1m"  # as in a file that `install` writes itself
-    site["clusters"][0] |= settings | {"controlPlane": {"name": f"{NAME}-cp", **copy_drain_hook(lab)}}
+    site["clusters"][0] |= settings
     path.write_text(yaml.safe_dump(site))
     assert lab.shell("capi-rollout install --yes").wait() == 0
-
-
-def copy_drain_hook(lab: Lab) -> Object:
-    """Put the example beside rollout.yaml, and return the config from its docstring."""
-    (lab.folder / "hooks").mkdir(exist_ok=True)
-    shutil.copy(drain.__file__, lab.folder / "hooks")
-    block = re.search(r"^    hooks:\n(     .*\n)+", drain.__doc__, re.MULTILINE)[0]
-    return yaml.safe_load(textwrap.dedent(block))
+    lab.management("annotate", "machines", "--all", "--overwrite", f"{SKIP_DRAIN}=true")
 
 
 def runs(lab: Lab) -> dict[str, str]:
@@ -98,7 +90,7 @@ class Departures(Repeated):
         pods = self._api.call("/api/v1/namespaces/default/pods?labelSelector=app+in+(web,queue)")["items"]
         occupied = {pod["spec"]["nodeName"] for pod in pods if "nodeName" in pod["spec"]}
         self._once_occupied |= occupied
-        # These are read after the pods, so Cluster API's own drain cannot be mistaken for that of the hook.
+        # These are read after the pods, so Cluster API's own drain cannot be mistaken for the run's.
         (gate,) = self._api.call("/apis/capi-rollout.github.io/v1alpha1/rolloutpermits")["items"]
         machines = self._api.call("/apis/cluster.x-k8s.io/v1beta2/machines")["items"]
         permitted = {permit["name"] for permit in gate.get("status", {}).get("permits", ())}  # also revoked ones
