@@ -71,6 +71,7 @@ def test_a_stopped_workflow_without_a_request_record(install, how, exit_code):
     site = stopped_workers(install, None, how)
     lease = site.find("Lease", LEASE)
     del lease.annotations["capi-rollout/request"]
+    site.remove_mark()
     outcome = json.loads(lease.annotations["capi-rollout/outcome"]) | {"exit": exit_code, "causes": []}
     lease.annotations["capi-rollout/outcome"] = json.dumps(outcome)
     site.touch(lease)

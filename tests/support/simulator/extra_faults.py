@@ -53,7 +53,7 @@ def virtual_address(world: World, address: str, listed_by: str, answered_by: str
 def add_lease(world: World) -> None:
     """Create the Lease as the backstop's first pass does, so that a machine which fails later was not already down."""
     metadata = {"name": lease_name(world.cluster.name), "annotations": {LAST_COPIES_KEY: "[]"}}
-    body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": {}}
+    body = {"apiVersion": f"{LEASE.group}/v1", "kind": LEASE.name, "metadata": metadata, "spec": {"holderIdentity": ""}}
     stored.create(world, LEASE, "v1", world.namespace, body)
 
 
