@@ -288,7 +288,7 @@ deleting:
 fence:
   means: Another run holds the cluster's Lease. That run is active, or its state cannot be read. A run that loses the Lease fails.
   do: |-
-    Wait for that run, or stop it. **Do not delete the Lease, which records the machines that may have a last copy.** If the run belongs to
+    Wait for that run, or stop it. If the run belongs to
     another installation and has ended, clear the holder:
 
     ```sh
@@ -316,7 +316,7 @@ last-run:
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
 stopped:
-  means: A person has stopped the rollout, or has terminated or deleted a run. Each pool stays held until a person's run for it passes preflight.
+  means: A person has stopped the rollout, or has terminated or deleted a run, or the [Lease was lost](stop-and-override.md#if-the-lease-is-lost). Each pool stays held until a person's run for it passes preflight.
     No commit ends the stop, not even a revert. Neither does a run that was created before the stop, or Argo's *Retry*.
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
