@@ -118,7 +118,9 @@ class NewsJudge:
     def _check_urgency(self, message) -> None:
         site = self.site
         if site.awaits_turn and message.sender == "backstop":
-            assert not any("submit" in command for command in message.commands), f"skips the turn: {message.text}"
+            # The successor of `--replace` has the old spec, so that run ships no change.
+            rollouts = [command for command in message.commands if "submit" in command and "--replace" not in command]
+            assert not rollouts, f"skips the turn: {message.text}"
 
         has_other_cause = site.expiries or any(run.ending or not run.process for run in site.unfinished)
         was_ended_from_outside = message.sender != "backstop" and any(

@@ -122,6 +122,16 @@ def test_permit_is_revoked_if_the_worker_returns_before_it_is_used(install):
     assert settle(site).exit == 0
 
 
+def test_advice_for_an_outdated_dead_worker_ships_no_commit(install):
+    site = checked(install, has_trigger=False)
+    site.push("w")
+    faults.cut_power(site, "w-2")
+    site.live(2 * PASS)
+    follow(site, remedy_with(site, "--replace w-2"))
+    assert (settle(site).exit, site.removed) == (0, ["w-2"])
+    assert not any(machine.up_to_date for machine in site.machines(site.pool("w")))
+
+
 def test_unused_permit_is_explained_by_the_back_off(install):
     site = checked(install)
     back_off(site)
