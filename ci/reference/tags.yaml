@@ -159,7 +159,7 @@ unused-permit:
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
   means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
-    The tag also marks a failed node test, a new taint or exclusion from load balancers, and a workload that has broken elsewhere during the rollout.
+    The tag also marks a failed node test, a new Node that [offers less than the old one](workloads.md#what-a-node-offers), and a workload that has broken elsewhere during the rollout.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
     [revert the commit](workloads.md#when-it-holds) and submit a run. If the loss is intended, run the
     printed `gate skip --workloads` command.
@@ -199,9 +199,10 @@ last-copy:
     A [dead worker](storage.md#a-dead-worker) is also held until other copies are proven.
   do: Wait for the rebuild, or add the copy that the message asks for. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
 local-volume:
-  means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers.
+  means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers. Or it may
+    have an application's data in a [`hostPath`](storage.md#data-in-a-hostpath).
   do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
-    machine.** A volume without a claim is waived by its own name.
+    machine.** A volume without a claim is waived by its own name, and a `hostPath` as `NAMESPACE/WORKLOAD/PATH`.
 minor-skip:
   means: The control plane would skip a minor version of Kubernetes.
   do: Commit and roll out one minor version at a time.
@@ -600,8 +601,9 @@ secret-build:
   do: With Argo CD, list it in a ksops generator, and enable plugins. With Flux, list it in `resources`, and set `decryption`.
 talos-patch:
   means: A Talos patch is invalid, or removes the machine configuration. Or a control plane's configuration has an empty list, **with which
-    the provider would replace its machines endlessly**.
-  do: Correct the [patch](configuration.md#talos-patches), or leave out the empty list.
+    the provider would replace its machines endlessly**. The tag also warns of a commit that turns on Flannel, kube-proxy or CoreDNS.
+  do: Correct the [patch](configuration.md#talos-patches), or leave out the empty list. If the cluster runs a substitute for the add-on, such as
+    Cilium, restore the patch that turned it off. **The first new control-plane machine installs the add-on in the whole cluster.**
 talos-version:
   means: "`talosVersion` is malformed, or the versions of Kubernetes, the installer and `talosVersion` do not fit together. The tag also
     reports a patch that pins a Kubernetes component to another version, or names an installer although `imageFactory` is set.

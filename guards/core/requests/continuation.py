@@ -21,8 +21,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from pydantic import ValidationError
-
 from guards.core.gate.plan import plan
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
@@ -95,7 +93,7 @@ def choose_run(poll: Poll, record: RequestRecord, lease_state: LeaseState, start
         return None
     try:
         parameters = _with_arguments(poll.parameters, arguments)
-    except ValidationError:
+    except ValueError:
         return None  # another release has stored them, so a person must submit
     run_poll = build_first_poll(poll.snapshot, lease_state, parameters)
     result = preflight(run_poll, lease_state, newer_run=None, holder=None)

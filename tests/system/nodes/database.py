@@ -104,7 +104,8 @@ def volume(node: str, suffix: str) -> Object:
         "local": {"path": FOLDER + suffix},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
     }
-    return {"metadata": {"name": node + suffix}, "spec": spec}
+    annotations = {"pv.kubernetes.io/provisioned-by": f"local-volume-provisioner-{node}"}
+    return {"metadata": {"name": node + suffix, "annotations": annotations}, "spec": spec}
 
 
 def ready_instances(api: Server) -> int:

@@ -119,7 +119,7 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
     assert pod.session.not_held_reason == "the Lease is not held"
-    assert pod.begin() == RunState(started_at=pod.world.now())
+    assert pod.begin() == RunState(started_at=pod.world.now(), lacks_last_copies=True)  # there was no Lease
     assert pod.session.not_held_reason is None
 
 

@@ -106,6 +106,8 @@ class Api:
                 served = self._client.resources
                 plural = served.search(name=kind) or served.search(singular_name=kind)
                 assert plural, f"the API server serves no {kind}"
+                # Another test may install CloudNativePG's kind Cluster.
+                plural = [one for one in plural if one.group == "cluster.x-k8s.io"] or plural
                 self._known[kind] = next((one for one in plural if one.preferred), plural[0])
         return self._known[kind]
 
