@@ -424,8 +424,8 @@ stuck-deletion:
   do: "[Remove that obstacle](troubleshooting.md#a-deletion-that-does-not-end). **Storage may block a drain to protect a last copy, so skip
     a stage only if the machine's data exists elsewhere. Never remove the Machine's finalizer or an etcd hook.**"
 held-worker:
-  means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, but no run gives it up by itself.
-    The message says why. For example, it may hold the last copy of some data, or two successors in a row have failed.
+  means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, and the message says whether
+    the backstop is about to replace it, or why it stays. For example, it may hold the last copy of some data, or two successors in a row have failed.
   do: Bring the machine back. Or else [replace it](repair.md#a-dead-machine-is-up-to-date), but only once its data exists elsewhere.
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.

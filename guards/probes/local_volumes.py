@@ -65,7 +65,7 @@ def _host_path_holds(context: ProbeContext, inventory: HostPathInventory) -> Hol
     uid_by_node = {machine.node_name: machine.uid for machine in machines}
     seen: dict[tuple[str, str, str], HostPathData] = context.process_cache.setdefault("host-paths", {})
     found = {}
-    for data in inventory.locate():
+    for data in inventory.locate([name for name in uid_by_node if name]):
         if uid := uid_by_node.get(data.node_name):
             found[uid, data.workload, data.path] = data
             if data.evidence is Evidence.POD:

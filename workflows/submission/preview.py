@@ -11,6 +11,8 @@ from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
 from guards.core.gate.holds.order import control_plane_run_holds
+from guards.core.gate.machines.health import is_due
+from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep
 from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
@@ -173,6 +175,9 @@ def _describe_release(poll: Poll, pool: Pool) -> str:
     machines = list(outdated_machines_in(poll.snapshot, pool))
     for removal in predict_removals(poll, pool):  # such as a scale-down
         machines += removal.machines
+    for machine in filter(is_due, poll.snapshot.machines_in_pool(pool)):
+        if needs_permit(poll, pool, machine) and not reason_to_keep(poll, pool, machine):
+            machines.append(machine)
     names = sorted({machine.name for machine in machines if not machine.deleting_since})
     if not names:
         return ""

@@ -20,6 +20,7 @@ def with_limits(state: WorkflowState, record: RequestRecord, parameters: Paramet
     return replace(
         state,
         recorded_stop=record.stop,
+        stopped_at=record.stopped_at,
         binding_stop=binding_stop(record, parameters),
         leaves_workers=leaves_workers(record, parameters),
         is_rotation=is_rotation(request),

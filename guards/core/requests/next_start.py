@@ -15,6 +15,7 @@ from guards.core.request_record import Ending, Origin, RequestRecord, Submission
 from guards.core.requests.admission import decline_unrequested_run
 from guards.core.requests.baseline import with_baseline
 from guards.core.requests.continuation import choose_run, record_backstop_pass
+from guards.core.requests.health_checks import HealthCheckRun, choose_health_check_run
 from guards.core.requests.lost_events import ControlPlaneGeneration, RunNeed, TriggeredRun, decide_missed_run
 from guards.core.requests.rotations import ROTATION_SUFFIX
 from guards.core.requests.workers import WorkerClaim, find_worker_claim, needs_claim
@@ -69,6 +70,18 @@ def predict_start(
     if start is Start.AUTOMATIC and needs_a_pass and facts.backstop_created_at is None:
         return Start.UNKNOWN  # the CronWorkflow is gone, or has another name
     return start
+
+
+def predict_health_check_run(
+    poll: Poll, record: RequestRecord, lease_state: LeaseState, facts: StartFacts | None
+) -> HealthCheckRun | None:
+    """Return the run that the backstop's next pass starts for a MachineHealthCheck, if that is certain."""
+    automatic_runs = poll.parameters.automatic_runs
+    if automatic_runs in (AutomaticRuns.UNKNOWN, AutomaticRuns.NONE, AutomaticRuns.TRIGGER):
+        return None
+    if facts is None or facts.backstop_created_at is None or facts.is_backstop_suspended:
+        return None
+    return choose_health_check_run(simulate_next_run(poll), record, lease_state, BackstopStarts(automatic_runs))
 
 
 def _predict_triggered_run(
@@ -129,7 +142,7 @@ def _predict_chosen_run(
         pools=tuple(replace(pool, spec_changed_at=None) for pool in poll.snapshot.pools),
     )
     of_no_run = {"workflow_name": "", "workflow_uid": "", "tcp_generation": "", "replace_machine": ""}
-    pass_poll = build_first_poll(snapshot, lease_state, poll.parameters.model_copy(update=of_no_run), record.stop)
+    pass_poll = build_first_poll(snapshot, lease_state, poll.parameters.model_copy(update=of_no_run), record)
     run = choose_run(pass_poll, record_backstop_pass(pass_poll, record), lease_state, starts)
     if run is None:
         return Start.MANUAL

@@ -4,6 +4,7 @@ Stopped pools that are up to date hold nothing back: only a control plane with m
 waiting.
 """
 
+from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.outdated import is_outdated, outdated_machines_in
 from guards.core.gate.machines.pending import find_pending_rollout
 from guards.core.gate.machines.prediction import predict_removals
@@ -67,7 +68,8 @@ def is_at_rest(poll: Poll, pool: Pool) -> bool:
     """Return whether nothing is outdated, pending or paused in the pool. A pause can hide an outdated machine."""
     if find_pending_rollout(poll.snapshot, pool) or _has_work(poll, pool):
         return False
-    return not any(each.paused or each.in_place_update_message for each in poll.snapshot.machines_in_pool(pool))
+    machines = poll.snapshot.machines_in_pool(pool)
+    return not any(each.paused or each.in_place_update_message or is_due(each) for each in machines)
 
 
 def _other_pools_with_work(poll: Poll, record: RequestRecord) -> list[Pool]:

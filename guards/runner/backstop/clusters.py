@@ -141,7 +141,7 @@ class ClusterPass:
 
         record = with_dated_loss(stored_record, snapshot.server_time)
         record = with_missed_ending(self.api, parameters, record, lease_state.last_run)
-        poll = build_first_poll(snapshot, lease_state, parameters, record.stop)
+        poll = build_first_poll(snapshot, lease_state, parameters, record)
         has_unfinished_request = record.request is not None and record.run_ending is None
         started = ""
         if runs or has_unfinished_request:

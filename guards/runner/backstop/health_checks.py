@@ -8,7 +8,7 @@ from guards.core.gate.replacements.records import rebuilt_keys_without_a_run
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
-from guards.core.requests.health_checks import name_of_health_check_run, scope_of_health_check_run
+from guards.core.requests.health_checks import choose_health_check_run
 from guards.kube.access import ROLLOUT_PERMIT, WORKFLOW
 from guards.kube.argo.triggered import build_run_workflow
 from guards.kube.errors import Conflict
@@ -41,17 +41,17 @@ def start_health_check_run(
     api: ManagementCluster, backstop: BackstopParameters, poll: Poll, record: RequestRecord, lease_state: LeaseState
 ) -> str:
     """Create the run that permits a health check's deletion, if one is due. Return its name, or ""."""
-    name = name_of_health_check_run(poll, record, lease_state, backstop.starts)
-    if not name:
+    run = choose_health_check_run(poll, record, lease_state, backstop.starts)
+    if run is None:
         return ""
 
     cluster = poll.snapshot.cluster
     arguments = {"clusterName": cluster.name, "clusterNamespace": cluster.namespace}
-    arguments |= {"scope": scope_of_health_check_run(poll).value, "repair": "true"}
-    body = build_run_workflow({"name": name}, backstop.workflow_namespace, arguments, backstop.instance_id)
+    arguments |= {"scope": run.machine.scope.value, "repair": "true"}
+    body = build_run_workflow({"name": run.name}, backstop.workflow_namespace, arguments, backstop.instance_id)
     body["metadata"]["annotations"][SUBMITTED_BY] = BACKSTOP_SUBMITTER
     try:
         api.create(WORKFLOW, backstop.workflow_namespace, body)
     except Conflict:  # it has had its run
         return ""
-    return name
+    return run.name

@@ -14,17 +14,18 @@ from enum import Enum, auto
 from guards.kube.fields import field_changed_at, get_bool, get_list, get_str, get_time
 from guards.kube.ports import Object
 from guards.shared.preconditions import is_waived
-from guards.storage.affinity import Node, find_pinned_nodes, index_by_label
+from guards.storage.affinity import AffinityTerm, Node, find_pinned_nodes, index_by_label
 from guards.storage.local_volumes import ClaimMounts
 from guards.storage.unguarded.mounts import PathUser
 from guards.storage.unguarded.policy import VolumePolicy, VolumeSelector
-from guards.storage.volumes import read_node, ready_condition
+from guards.storage.volumes import read_node
 
 HOST_PATH_SELECTOR = VolumeSelector("hostPath", storage_class="")
 _LONG_AGO = datetime.min.replace(tzinfo=UTC)
 _PASSING_TAINTS = ("node.kubernetes.io/", "node.cluster.x-k8s.io/")  # a pod may have run on the Node before these
 _NOT_IN_A_WAIVER = re.compile(r"[^-A-Za-z0-9._/]")
 _MAX_KEY_LENGTH = 300
+_NAME_KEYS = ("kubernetes.io/hostname", "metadata.name")
 
 
 class Evidence(Enum):
@@ -36,7 +37,7 @@ class Evidence(Enum):
     UNPLACED = auto()
     """The workload has no pod on any Node, and can run on this one."""
     LEFT = auto()
-    """The run has seen a pod there, or the workload has got a new pod since the Node was cordoned or went down."""
+    """The run has seen a pod there, or one may have left the Node, which is cordoned, down or deleted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +77,7 @@ class NodeAccess:
 
     node: Node
     taint_keys: frozenset[str]
-    closed_at: datetime | None  # since when it is cordoned or not Ready; None if it is neither
+    closed_at: datetime | None  # the earliest time at which it may have lost its pods; None if it is in service
 
     def admits(self, user: PathUser) -> bool:
         is_tolerated = "" in user.tolerated_keys or self.taint_keys <= user.tolerated_keys
@@ -90,9 +91,8 @@ def parse_node_access(manifest: Object) -> NodeAccess:
     times = []
     if get_bool(manifest, "spec", "unschedulable"):
         times.append(field_changed_at(manifest, "spec", "unschedulable") or _LONG_AGO)
-    if not node.ready:
-        condition = ready_condition(get_list(manifest, "status", "conditions"))
-        times.append(get_time(condition, "lastTransitionTime") or _LONG_AGO)
+    if not node.ready:  # the condition's time is no bound, because it is renewed when a failed host is turned off
+        times.append(get_time(manifest, "metadata", "creationTimestamp") or _LONG_AGO)
     return NodeAccess(node, keys, min(times, default=None))
 
 
@@ -104,8 +104,9 @@ class HostPathInventory:
     nodes: Collection[NodeAccess]
     claim_mounts: ClaimMounts  # of all pods, because a large cluster has no time to list them twice
 
-    def locate(self) -> list[HostPathData]:
-        """Return each directory once for each Node that may have data in it."""
+    def locate(self, machine_node_names: Collection[str] = ()) -> list[HostPathData]:
+        """Return each directory once for each Node that may have data in it. A Machine outlives its deleted Node."""
+        deleted_names = set(machine_node_names).difference(access.node.name for access in self.nodes)
         users_by_directory: dict[tuple[str, str], list[PathUser]] = {}
         for user in self.users:
             for path in user.paths:
@@ -113,7 +114,7 @@ class HostPathInventory:
 
         found: dict[tuple[str, str, str], HostPathData] = {}
         for (workload, path), users in users_by_directory.items():
-            for node_name, user, evidence in _find_evidence(users, self.nodes):
+            for node_name, user, evidence in _find_evidence(users, self.nodes, deleted_names):
                 data = HostPathData(workload, user.description, path, node_name, evidence)
                 found.setdefault((workload, path, node_name), data)
         return [found[key] for key in sorted(found)]
@@ -124,7 +125,9 @@ class HostPathInventory:
         return bool(templates) and not any(data.path in template.paths for template in templates)
 
 
-def _find_evidence(users: list[PathUser], nodes: Collection[NodeAccess]) -> Iterator[tuple[str, PathUser, Evidence]]:
+def _find_evidence(
+    users: list[PathUser], nodes: Collection[NodeAccess], deleted_names: Collection[str]
+) -> Iterator[tuple[str, PathUser, Evidence]]:
     """Yield the Nodes on which one workload's pods and template may have written, the best evidence first."""
     scheduled = [user for user in users if user.node_name]
     yield from ((pod.node_name, pod, Evidence.POD) for pod in scheduled)
@@ -142,3 +145,18 @@ def _find_evidence(users: list[PathUser], nodes: Collection[NodeAccess]) -> Iter
         for pod in users:
             if pod.recreated_at and pod.recreated_at >= access.closed_at and access.admits(pod):
                 yield access.node.name, pod, Evidence.LEFT
+
+    # The labels of a deleted Node are unknown, so only a pod that is bound to a name cannot have left it.
+    for user in users:
+        if (user.recreated_at or not scheduled) and not _is_bound_to_a_name(user):
+            yield from ((name, user, Evidence.LEFT) for name in deleted_names)
+
+
+def _is_bound_to_a_name(user: PathUser) -> bool:
+    def names_one_node(term: AffinityTerm) -> bool:
+        requirements = (*term.match_expressions, *term.match_fields)
+        return any(
+            key in _NAME_KEYS and operator == "In" and len(values) == 1 for key, operator, values in requirements
+        )
+
+    return bool(user.terms) and all(map(names_one_node, user.terms))

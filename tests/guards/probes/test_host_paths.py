@@ -197,7 +197,8 @@ def cordon(node):
 
 
 def fail(node):
-    node["status"] = {"conditions": [{"type": "Ready", "status": "Unknown", "lastTransitionTime": THEN}]}
+    node["metadata"]["creationTimestamp"] = THEN
+    node["status"] = {"conditions": [{"type": "Ready", "status": "Unknown", "lastTransitionTime": LATER}]}
 
 
 @pytest.mark.parametrize("close", [cordon, fail])
@@ -212,6 +213,14 @@ def test_pod_that_may_have_left_a_drained_or_dead_node_holds_that_machine_too(wo
     assert holds() == {"w-1": [f"{KEY}/node-w-1"], "w-2": [KEY]}
     assert holds(waive=f"{KEY}/node-w-1") == {"w-2": [KEY]}
     assert holds(waive=KEY) == {}
+
+
+def test_pod_that_may_have_left_a_deleted_node_holds_its_machine(world):
+    del world.objects["nodes", "node-w-1"]
+    add_pod(world, "node-w-2", creationTimestamp=THEN)
+    assert holds() == {"w-1": [f"{KEY}/node-w-1"], "w-2": [KEY]}
+    add_pod(world, "node-w-2", pod_spec(nodeSelector={"kubernetes.io/hostname": "node-w-2"}), creationTimestamp=THEN)
+    assert holds() == {"w-2": [KEY]}
 
 
 @pytest.fixture

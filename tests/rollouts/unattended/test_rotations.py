@@ -57,6 +57,17 @@ def test_it_leaves_a_worker_commit_waiting(kubeadm_site):
     assert site.removed == CP
 
 
+def test_explain_offers_to_rotate_without_the_worker_commit(kubeadm_site):
+    site = kubeadm_site()
+    site.push("w")
+    site.live()
+    site.rotate_certificates()
+    site.live(30)
+    follow(site, remedy_with(site, "--scope control-plane"))
+    site.live(2 * HOUR)
+    assert site.removed == CP
+
+
 def test_under_all_it_does_not_release_a_worker_commit_from_before_the_backstop(kubeadm_site):
     site = kubeadm_site("all")
     site.push("w")

@@ -11,12 +11,13 @@ from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
+from guards.core.requests.next_start import predict_health_check_run
 from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
 from guards.core.verdict import Finding
 from guards.core.wording.commands import inspect_machine_remedy, kubectl
 from guards.core.wording.diagnoses.deletions import deletion_findings
 from guards.core.wording.phrases import names_with_verb
-from guards.core.wording.remedies.held_workers import held_worker_findings
+from guards.core.wording.remedies.held_workers import announce_deletion, held_worker_findings
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
@@ -64,9 +65,15 @@ def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
 
 
 def held_worker_notices(situation: Situation) -> Iterator[Insight]:
-    """Warn of the machines that stay although they fail their MachineHealthCheck."""
-    for finding in held_worker_findings(situation.poll, active=bool(situation.active_run)):
-        yield notice_from_finding(Level.WARNING, finding, machine=finding.machine)
+    """Warn of the machines that fail their MachineHealthCheck, and stay or are about to be wiped."""
+    poll, run = situation.poll, None
+    if not situation.active_run:
+        run = predict_health_check_run(poll, situation.request_record, situation.lease_state, situation.start_facts)
+    if run:
+        yield notice_from_finding(Level.WARNING, announce_deletion(poll, run.machine), machine=run.machine.name)
+    for finding in held_worker_findings(poll, active=bool(situation.active_run)):
+        if not run or finding.machine != run.machine.name:
+            yield notice_from_finding(Level.WARNING, finding, machine=finding.machine)
 
 
 def last_copy_notices(situation: Situation) -> Iterator[Insight]:

@@ -36,6 +36,8 @@ MAX_FAILED_SUCCESSORS = 2
 """After so many in a row, the host or the spec is at fault, and another wipe would not help."""
 _PROBATION = timedelta(days=1)
 """A successor that has worked for longer than this has not failed as a successor."""
+_REPORT_DELAY = timedelta(seconds=90)
+"""How long after a power cut its Node may still count as Ready. The controller manager's grace period is 50 s."""
 
 
 def released_worker_uids(poll: Poll) -> frozenset[str]:
@@ -76,11 +78,24 @@ def _is_member_overridden(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 def reason_to_keep(poll: Poll, pool: Pool, machine: Machine) -> str:
     """Return why only a person may give up this machine, or "" if a run may permit its deletion."""
+    is_persons_rollout = poll.parameters.kind.rolls_out and not poll.run_state.workflow.is_automatic
+    if not (is_persons_rollout and poll.covers(pool)) and (reason := stop_reason(poll, pool, machine)):
+        return reason
     if not is_available(machine) and (reason := name_required_reason(poll, machine) or _shared_outage(poll, machine)):
         return reason
     if (count := _streak_with(poll, pool, machine).successor_count) >= MAX_FAILED_SUCCESSORS:
         return f"{count} successors in a row have failed in {pool}"
     return _reason_to_keep_member(poll, pool) if pool.scope is Scope.CONTROL_PLANE else ""
+
+
+def stop_reason(poll: Poll, pool: Pool, machine: Machine) -> str:
+    """Return why the recorded stop holds this machine's deletion, or "". One that fails after a stop may go."""
+    workflow, marked_at = poll.run_state.workflow, machine.remediation_requested_at
+    if workflow.recorded_stop.is_lease_lost:
+        return "the cluster's Lease was lost, which counts as a stop"
+    if workflow.recorded_stop.holds(pool) and marked_at and workflow.stopped_at and marked_at <= workflow.stopped_at:
+        return "a person has stopped the rollout since it was marked"
+    return ""
 
 
 def _reason_to_keep_member(poll: Poll, pool: Pool) -> str:
@@ -96,17 +111,22 @@ def _reason_to_keep_member(poll: Poll, pool: Pool) -> str:
 
 
 def _shared_outage(poll: Poll, machine: Machine) -> str:
-    """Describe the machines that have come back while this one was down, which no run need have seen.
+    """Describe the signs that another machine was down with this one, which no run need have seen.
 
-    If they had failed first, their copies lack its last writes.
+    One that has come back lacks this machine's last writes if it had failed first. One that was scaled away between two
+    runs leaves no trace but the change of its pool.
     """
     failed_at = min(filter(None, (machine.node_ready_since, machine.remediation_requested_at)), default=None)
     if failed_at is None or holds_no_data(poll, machine) or not is_down(machine, poll):
         return ""
     older = [other for other in poll.snapshot.machines if other is not machine and other.created_at < failed_at]
-    returned = [other for other in older if other.node_ready_since and other.node_ready_since > failed_at]
+    earliest = failed_at - _REPORT_DELAY
+    returned = [other for other in older if other.node_ready_since and other.node_ready_since > earliest]
     if with_data := [other for other in returned if not holds_no_data(poll, other)]:
         return f"it may hold the last copy of some data, because it was down with {join_machine_names(with_data)}"
+    for pool in poll.snapshot.pools_in_scope(Scope.WORKERS):
+        if pool.spec_changed_at and failed_at < pool.spec_changed_at < poll.run_started_at:
+            return f"it may hold the last copy of some data, because {pool} was edited, and may have lost a machine"
     return ""
 
 

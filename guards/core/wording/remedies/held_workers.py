@@ -12,8 +12,9 @@ from guards.core.gate.conditions.health_checks import build_health_check_removal
 from guards.core.gate.conditions.named_machine import STORE_CREDENTIAL
 from guards.core.gate.conditions.windows import is_outside_windows
 from guards.core.gate.machines.health import is_due
-from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep
+from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep, stop_reason
 from guards.core.gate.machines.removals import Loss
+from guards.core.gate.plan import plan
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, timestamp_age
 from guards.core.verdict import Finding
@@ -22,9 +23,13 @@ from guards.core.wording.remedies.manual_repairs import manual_delete_remedy
 from guards.core.wording.remedies.other_runs import stop_run_step
 from guards.core.wording.remedies.replace_runs import removal_remedies
 from guards.parameters import Scope
-from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy
+from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.naming import SKIP_REMEDIATION
+from guards.shared.runs import RunKind
 
 _MAX_NAMED_MACHINES = 2  # which keeps a message within Argo's limit
+_STAYS = "stays although its MachineHealthCheck would delete it"
 _OWNER_DELAY = timedelta(minutes=2)  # a MachineSet that is going to delete a marked Machine has tried that by then
 
 
@@ -42,6 +47,8 @@ def held_worker_findings(poll: Poll, *, active: bool = False) -> Iterator[Findin
 
 def rejected_remediation_findings(poll: Poll, *, active: bool = False) -> Iterator[Finding]:
     """Yield only the machines that are marked already, so that a reboot pages nobody."""
+    if active and poll.parameters.kind is RunKind.REPLACE:
+        return iter(())  # a person is at work on them
     marked = (entry for entry in _machines_needing_permits(poll) if entry[1].remediation_requested_at)
     findings = (_describe_marked(poll, pool, machine, active=active) for pool, machine in marked)
     return islice(filter(None, findings), _MAX_NAMED_MACHINES)
@@ -89,14 +96,33 @@ def _describe_marked(poll: Poll, pool: Pool | None, machine: Machine, *, active:
     is_up = build_health_check_removal(poll, machine).loss > Loss.BROKEN
     if active or (is_up and is_outside_windows(poll, pool)):
         return None
+    if reason := stop_reason(poll, pool, machine):
+        return _finding(poll, machine, f"{_STAYS}: {reason}", active=False)
     override = commands.override_remedy(poll, machine, f"if no run can start, let {machine.name} go without any check")
     return _finding(poll, machine, f"{failed}, and only a run permits its deletion", override, active=False)
 
 
 def _describe_kept(poll: Poll, pool: Pool, machine: Machine, *, active: bool) -> Finding | None:
     reason = reason_to_keep(poll, pool, machine)
-    text = f"stays although its MachineHealthCheck would delete it: {reason}"
-    return _finding(poll, machine, text, active=active) if reason else None
+    if not reason or (active and _is_in_the_queue(poll, machine)):
+        return None
+    return _finding(poll, machine, f"{_STAYS}: {reason}", active=active)
+
+
+def _is_in_the_queue(poll: Poll, machine: Machine) -> bool:
+    """Return whether the run is about to remove the machine for another reason, as for a person's `--machine`."""
+    return any(machine in removal.machines for turn in plan(poll) for removal in turn.allowed_removals)
+
+
+def announce_deletion(poll: Poll, machine: Machine) -> Finding:
+    """Return that the backstop is about to have the machine wiped, and how to prevent that."""
+    text = "has failed its MachineHealthCheck, so the backstop's next pass starts a run that wipes and replaces it"
+    keep = commands.kubectl(poll, f"annotate {MACHINES} {machine.name} {SKIP_REMEDIATION}=true --overwrite")
+    remedies = (
+        inspection_remedy(f"see why {machine.name} has failed", commands.describe_machines(poll, machine)),
+        safe_remedy(f"if you are repairing its host, keep {machine.name}", keep),
+    )
+    return Finding("held-worker", text, subject=f"Machine {machine.name}", remedies=remedies, key=machine.uid)
 
 
 def _finding(poll: Poll, machine: Machine, text: str, *last_resorts: Remedy, active: bool) -> Finding:

@@ -12,6 +12,7 @@ from guards.core.gate.conditions.canary import canary_settings
 from guards.core.gate.conditions.windows import earliest_start, required_window_time
 from guards.core.gate.machines.accounting import is_pool_held
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.replacements.checks import longest_stable_for
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll
@@ -143,6 +144,13 @@ def _rotation_remedies(poll: Poll, rotation: CertificateRotation, *, active: boo
     """
     if not (rotation.is_due and is_pool_held(poll.snapshot, rotation.pool)):
         return ()
+
+    worker_pools = poll.snapshot.pools_in_scope(Scope.WORKERS)
+    if not (active or rotation.is_late) and any(outdated_machines_in(poll.snapshot, pool) for pool in worker_pools):
+        submit = commands.submit(
+            simulate_next_run(poll), scope=Scope.CONTROL_PLANE, acknowledge=poll.parameters.acknowledges
+        )
+        return (new_run_remedy(submit, text=f"roll out only {rotation.pool}, and leave the workers waiting"),)
 
     steps = []
     if changes := _speed_up_changes(poll, rotation):

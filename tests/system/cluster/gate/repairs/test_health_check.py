@@ -4,6 +4,8 @@ import json
 import shlex
 import subprocess
 import sys
+import time
+from datetime import datetime
 
 import pytest
 
@@ -49,6 +51,17 @@ def run_of_the_next_pass(lab: Lab) -> Run:
 def settle(lab: Lab) -> None:
     """Let the backstop make up for the event of the control plane's creation, which no Sensor delivers to a lab."""
     lab.finish(run_of_the_next_pass(lab))
+
+
+def age(lab: Lab) -> None:
+    """Wait until no Node is so new that it could have been down with a worker that fails now."""
+    changes = [
+        datetime.fromisoformat(condition["lastTransitionTime"])
+        for machine in lab.seen.machines
+        for condition in machine["status"]["conditions"]
+        if condition["type"] == "NodeReady"
+    ]
+    wait_for("the Nodes to be 95 s old", lambda: time.time() - max(changes).timestamp() > 95, 120)
 
 
 def remediation_reason(lab: Lab, name: str) -> str | None:
@@ -98,6 +111,7 @@ def test_dead_worker_is_replaced_unattended_although_its_storage_is_unhealthy(
     dead = lab.machines(WEB)[1]
     with database(lab, dead) as postgres:
         settle(lab)
+        age(lab)
         postgres.fail()
         cut_power(lab, dead)
         lab.assert_held(5)
@@ -135,6 +149,7 @@ def test_rollout_replaces_a_dead_successor_but_keeps_one_that_dies_during_the_ne
 ) -> None:
     lab = checked_lab(management, new_lab, 2, {"soak": "50s"})
     old = lab.machines(WEB)
+    age(lab)
     lab.commit(1, WEB)
     run = lab.submit("workers")
     lab.until(run, "the first successor", lambda: lab.available(WEB, 1))
