@@ -156,6 +156,9 @@ def _pop_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...]
         value = values.pop(spec.field_name)
         if value is not None:
             arguments[spec.name] = _as_parameter_text(value)
+    # An unset shell variable must not turn a retry into an ordinary run, which would end a stop.
+    if not arguments.get("repairMachines", "absent").replace(",", " ").strip():
+        raise CommandError(Exit.USAGE, "--machine is empty. Next: name a Machine, or leave the flag out")
     return split_cluster_argument(arguments)
 
 
