@@ -229,7 +229,8 @@ storage-setup:
 undrained-node:
   means: Cluster API would not drain the next machine's Node, so [the run does](providers.md#the-runs-own-drain). It waits for that, lacks its account for it,
     or has given up and uncordoned the Node.
-  do: Without the account, run `capi-rollout connect`. Otherwise let the named pods run on another Node, or label them `cluster.x-k8s.io/drain=skip`, and
+  do: Without the account, run `capi-rollout connect`. Switch a CloudNativePG primary over with `kubectl cnpg promote`.
+    Let other pods run on another Node, or label them `cluster.x-k8s.io/drain=skip`, and
     submit a run. **If you waive `undrained-node/POOL`, its pods stop abruptly, and a database can lose its last commits.**
 talos-config:
   means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`

@@ -25,7 +25,7 @@ class MovablePod:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrainReading:
-    """What is on a Node that is about to go. A Node that is gone or not Ready has nothing that could move."""
+    """What is on a Node that is about to go. A Node that is gone has nothing that could move."""
 
     pods: tuple[MovablePod, ...] = ()
     primaries: tuple[MovablePod, ...] = ()  # of CloudNativePG, if they have a replica on another Node

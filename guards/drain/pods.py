@@ -25,6 +25,9 @@ from guards.kube.ports import Object
 from guards.parameters import Parameters
 from guards.shared.drain import DRAIN_LABEL
 from guards.shared.storage import DEFAULT_NAMESPACES, StorageKind
+from guards.storage.unguarded.host_paths import Evidence, HostPathData
+from guards.storage.unguarded.mounts import parse_pod
+from guards.storage.unguarded.policy import VolumePolicy
 from guards.storage.volumes import NODE, POD, VOLUME, is_ready, list_pods_in
 
 _NODE_OWNERS = ("DaemonSet", "Node")  # the Node owns its static pods
@@ -36,7 +39,8 @@ _CORDON_TAINT = "node.kubernetes.io/unschedulable"
 def read_node_pods(reader: Client, node_name: str, parameters: Parameters, since: datetime | None) -> DrainReading:
     """Return what has yet to move off the Node. `since` is when its drain began, if it has. Raises KubeError."""
     nodes = reader.list(NODE.where("metadata.name", node_name), CLUSTER_WIDE, ANY_LABELS, dict)
-    if not any(get_str(node, "metadata", "name") == node_name and is_ready(node) for node in nodes):
+    # Only Cluster API's report excuses a Node that is not Ready, because the rules for a machine that is down go by it.
+    if not any(get_str(node, "metadata", "name") == node_name for node in nodes):
         return DrainReading()
 
     pods = reader.list(POD.where("spec.nodeName", node_name), CLUSTER_WIDE, ANY_LABELS, dict)
@@ -85,10 +89,20 @@ def _stays(pod: Object, parameters: Parameters) -> bool:
         return True  # it may be the pod that drains
     if get_label(pod, "ceph_daemon_type") or get_label(pod, "cnpg.io/instanceName"):
         return True  # it holds a copy of data
+    if _has_host_path_data(pod, parameters):
+        return True  # it would start without its data, and nothing would show any longer where that is
 
     # A CloudNativePG entry names the namespace of applications, and not that of a storage system.
     configured = [entry.namespace for entry in parameters.storage if entry.kind is not StorageKind.CLOUDNATIVEPG]
     return get_str(pod, "metadata", "namespace") in (*DEFAULT_NAMESPACES.values(), *configured)
+
+
+def _has_host_path_data(pod: Object, parameters: Parameters) -> bool:
+    user = parse_pod(pod)
+    if user is None:
+        return False
+    found = (HostPathData(user.workload, user.description, path, user.node_name, Evidence.POD) for path in user.paths)
+    return not all(data.is_accounted_for(VolumePolicy.from_parameters(parameters)) for data in found)
 
 
 def _has_returned(pod: Object, since: datetime | None) -> bool:

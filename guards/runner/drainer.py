@@ -58,8 +58,12 @@ class Drainer:
         self._last_problem = ""
 
     def with_readings(self, poll: Poll) -> Poll:
-        """Return the poll with a reading of each Node whose drain is due."""
-        targets = [target for target in draining.drain_targets(poll, self._session.scope) if target.awaits_drain]
+        """Return the poll with a reading of each Node whose drain is due, or that can get pods despite its permit."""
+        targets = [
+            target
+            for target in draining.drain_targets(poll, self._session.scope)
+            if target.awaits_drain or (target.is_allowed and not find_drain(poll, target.machine.name))
+        ]
         if not targets:
             return poll
         readings = {target.machine.node_name: self._read(poll, target) for target in targets}
@@ -71,7 +75,8 @@ class Drainer:
             return poll, verdict
 
         drains = {}
-        for target in draining.drain_targets(poll, self._session.scope):
+        targets = list(draining.drain_targets(poll, self._session.scope))
+        for target in targets:
             drain = find_drain(poll, target.machine.name)
             if drain and draining.has_failed(poll, target, drain):
                 return poll, verdict.with_failure(Exit.REFUSED, self._describe_failure(poll, target, drain))
@@ -85,7 +90,9 @@ class Drainer:
         poll = draining.with_drains(poll, drains)
         if has_new_drain:  # otherwise the record would wait for the Lease's next renewal
             self._session.store(self._session.build_lease_state(poll))
-        self._try(poll, lambda: self._lift_cordons(poll))
+        # Such a Node may be empty only because of an earlier run's cordon.
+        going = {target.machine.node_name for target in targets if target.is_allowed}
+        self._try(poll, lambda: self._lift_cordons(poll, going))
         return poll, verdict
 
     def finish(self, poll: Poll) -> Poll:
@@ -167,9 +174,9 @@ class Drainer:
             self._journal.log_line(poll.now, f"{pod} cannot be evicted yet: {printable(refusal, _MAX_ERROR_CHARS)}")
         self._refusals[pod.uid] = printable(refusal, _MAX_ERROR_CHARS)
 
-    def _lift_cordons(self, poll: Poll) -> None:
+    def _lift_cordons(self, poll: Poll, going: Collection[str] = ()) -> None:
         """Lift the run's cordons from the Nodes that stay. The Nodes are listed only if one is new among those."""
-        staying = draining.staying_nodes(poll)
+        staying = draining.staying_nodes(poll).difference(going)
         if staying <= self._uncordoned_nodes:
             self._uncordoned_nodes = staying
             return

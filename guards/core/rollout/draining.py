@@ -106,11 +106,15 @@ def failure_finding(poll: Poll, target: DrainTarget, pods: str) -> Finding:
     else:
         text = f"{node} is not drained after {format_duration(DRAIN_TIME_LIMIT)}: {pods}"
 
-    label = Step(
+    fix = Step(
         f"let those pods run on another Node, or put the label {DRAIN_LABEL}=skip in their pod template, "
         "so that they stop with the Node"
     )
-    remedies = new_run_remedy(commands.submit(poll), label), waiver_remedy(poll, target.pool)
+    reading = (poll.snapshot.drain_readings or {}).get(target.machine.node_name)
+    if reading and reading.primaries:  # with the label, a primary would be wiped without a switchover
+        promote = f"kubectl cnpg promote -n {reading.primaries[0].namespace} CLUSTER INSTANCE"
+        fix = Step(f"in the workload cluster, make an instance on another Node the primary with `{promote}`")
+    remedies = new_run_remedy(commands.submit(poll), fix), waiver_remedy(poll, target.pool)
     return Finding("undrained-node", text, remedies=remedies, key=target.machine.name)
 
 

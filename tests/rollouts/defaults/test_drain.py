@@ -2,13 +2,17 @@
 
 import pytest
 
+from guards.drain.pods import read_node_pods
+from guards.parameters import Parameters
 from guards.shared.drain import DRAIN_SECRET
 from guards.shared.naming import SKIP_DRAIN
+from guards.shared.preconditions import parse_preconditions
+from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.simulator import faults
 from guards.simulator.state import KUBEADM
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.workloads.stacks import Stack
-from tests.support.drained import MARK, Applications
+from tests.support.drained import MARK, Applications, _Account
 from tests.support.hooks.argo import BEFORE, Hooked
 from tests.support.rollouts.harness import CP, pages
 from tests.support.rollouts.lab import HOUR, IN_PLACE, STABLE, Lab, in_place
@@ -356,3 +360,83 @@ def test_successor_is_compared_with_the_node_as_it_was_before_the_drain(monkeypa
     lab.after(200, apps.budgeted.clear)
     lab.run(until=lambda: lab.grants, preconditions="localVolumes,workloads")
     assert "queue" in str(permit_edits.status(lab)["replacements"])
+
+
+def delay_the_provider(lab, seconds):
+    lab.admission.admits_leaving = lambda _: False
+    lab.after(seconds, delattr, lab.admission, "admits_leaving")
+
+
+def wiped_roles(apps):
+    return [pod["metadata"]["labels"]["cnpg.io/instanceRole"] for pod in apps.lost("pg")]
+
+
+def test_advice_for_a_primary_does_not_offer_its_abrupt_stop_as_safe(lab, apps):
+    apps.add_database(*CP)
+    apps.has_operator = False
+    safe_advice = lab.run(**ON).sentence.partition("last resort")[0]
+    assert ("drain=skip" in safe_advice, "kubectl cnpg promote" in safe_advice) == (False, True)
+
+
+def test_primary_that_arrives_under_an_unused_permit_is_switched_over(lab, apps):
+    apps.add_database("cp-2", "cp-1")
+    delay_the_provider(lab, 200)
+    lab.after(60, apps.pods[0]["metadata"]["labels"].update, {"cnpg.io/instanceRole": "replica"})
+    lab.after(60, apps.pods[1]["metadata"]["labels"].update, {"cnpg.io/instanceRole": "primary"})
+    lab.run(HOUR, until=lambda: apps.stopped_abruptly, **ON)
+    assert wiped_roles(apps) == ["replica"]
+
+
+def test_run_after_terminate_does_not_uncordon_the_node_that_it_permits(lab, apps):
+    apps.add("web", "cp-1")
+    apps.pinned["web"] = "cp-1"  # like the third of three replicas with an anti-affinity
+    lab.check(lambda: not apps.evictions)
+    run = lab.run(60, **ON)
+    run.fail_pod()
+    run.publish("Failed")
+    lab.checks.clear()
+    lab.advance(120)
+    lab.rerun(HOUR, until=lambda: lab.removed, **ON)
+    lab.advance(5)
+    assert (lab.removed, apps.lost("web")) == (["cp-1"], [])
+
+
+def test_node_that_is_not_ready_before_cluster_api_says_so_is_not_drained(lab, apps):
+    apps.add_database(*CP)
+    apps.has_operator = False
+    objects = apps.objects
+
+    def with_restarting_kubelet(plural):
+        if 60 <= lab.seconds < 75 and not lab.removed:
+            apps.node("cp-1")["status"] = {"conditions": [{"type": "Ready", "status": "False"}]}
+        return objects(plural)
+
+    apps.objects = with_restarting_kubelet
+    lab.run(200, **ON)
+    assert (lab.removed, wiped_roles(apps)) == ([], [])
+
+
+@pytest.mark.parametrize(("waive", "count"), [((), 0), (("local-volume/shop/pihole/srv/pihole",), 1)])
+def test_pod_is_not_moved_away_from_its_host_path(lab, apps, waive, count):
+    """No hold precedes the drain of a worker that is updated in place (`_exclude_in_place_updates`)."""
+    mounts = [{"name": "main", "volumeMounts": [{"name": "data", "mountPath": "/data"}]}]
+    apps.add("pihole", "cp-1", volumes=[{"name": "data", "hostPath": {"path": "/srv/pihole"}}], containers=mounts)
+    parameters = Parameters.model_construct(
+        workflow_name="run-1", waive=waive, preconditions=parse_preconditions("localVolumes")
+    )
+    reading = read_node_pods(_Account(apps, apps.grants[KUBECONFIGS_SECRET]), "cp-1", parameters, None)
+    assert len(reading.pods) == count
+
+
+def test_explain_names_a_leftover_cordon_despite_the_waiver(monkeypatch):
+    lab = WithAnOperator("cp", workers={})
+    apps = Applications(lab, monkeypatch)
+    run = run_into_a_blocked_drain(lab, apps)
+    run.fail_pod()
+    run.publish("Failed")
+    lab.revert("cp")
+    lab.advance(120)
+    lab.installed = lambda: {"enforce": "true", "waive": RULE} | ON
+    run = lab.rerun(120, **ON, waive=RULE)
+    assert apps.cordoned == ["cp-1"]  # such a run has no account with which to lift it
+    assert "kubectl patch node cp-1" in lab.explain(run)

@@ -2,10 +2,11 @@
 
 import pytest
 
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import faults
 from tests.rollouts.unattended import test_control_plane_health_checks as control_plane
 from tests.rollouts.unattended.installation import PASS
-from tests.rollouts.unattended.recipes import cli, follow, pages, remedy_with, settle, type_in
+from tests.rollouts.unattended.recipes import add_check, cli, follow, pages, remedy_with, settle, start, type_in
 from tests.rollouts.unattended.test_machine_health_checks import back_off, checked, held_pages, is_permitted, mark
 from tests.support.rollouts.lab import DAY, HOUR
 from tests.support.simulator.extra_faults import recover
@@ -132,3 +133,32 @@ def test_replacement_of_a_held_worker_pages_nobody(install):
     follow(site, remedy_with(site, "--replace w-1"))
     site.live(60, until=lambda: bool(site.removed))
     assert (site.removed, pages(site)) == (["w-1"], before)
+
+
+def test_retry_keeps_a_worker_that_was_marked_before_the_stop(install):
+    site = checked(install)
+    add_check(site, lambda: site.machine("cp-4") is None or site.machine("cp-4").deleted is not None)
+    start(site, "cp")
+    site.live(300)
+    mark(site, "w-1")
+    site.live(400)
+    site.stop()
+    site.live(PASS)
+    site.push("cp", is_lost=True)
+    site.stop()
+    faults.annotate_machine(site, "cp-4", DELETE_MACHINE, "true")
+    site.submit(repairMachines="cp-4")
+    site.live(HOUR)
+    assert site.removed == ["cp-1", "cp-4"]
+
+
+def test_worker_stays_if_its_partner_is_scaled_away_before_the_failure_is_reported(install):
+    site = checked(install)
+    faults.cut_power(site, "w-2")
+    site.live(100)
+    faults.cut_power(site, "w-1")
+    site.live(20)
+    site.scale("w", 2)
+    faults.delete(site, "w-2")
+    site.live(HOUR)
+    assert site.removed == ["w-2"]

@@ -49,7 +49,10 @@ def drain_waits(poll: Poll, pool: Pool, removal: Removal, *, is_due: bool) -> It
         drain = find_drain(poll, machine.name)
         reading = readings.get(machine.node_name)
         is_under_way = drain is not None and drain.ended_at is None
-        if not is_under_way and (not is_due or removal.permit in outstanding_permits(poll.snapshot)):
+        if not is_under_way and not is_due:
+            continue
+        has_new_pods = reading is not None and (reading.needs_drain or reading.lacks_access)
+        if not is_under_way and not has_new_pods and removal.permit in outstanding_permits(poll.snapshot):
             continue
         if reading and reading.error:
             yield _failure_wait(poll, pool, machine, reading)

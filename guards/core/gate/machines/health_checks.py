@@ -23,6 +23,7 @@ from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import is_down, is_due
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, Pool
@@ -31,6 +32,7 @@ from guards.core.replacements import FailureStreak
 from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
 from guards.shared.canary import pool_key
+from guards.shared.runs import RunKind
 
 MAX_FAILED_SUCCESSORS = 2
 """After so many in a row, the host or the spec is at fault, and another wipe would not help."""
@@ -78,7 +80,7 @@ def _is_member_overridden(poll: Poll, pool: Pool, machine: Machine) -> bool:
 
 def reason_to_keep(poll: Poll, pool: Pool, machine: Machine) -> str:
     """Return why only a person may give up this machine, or "" if a run may permit its deletion."""
-    is_persons_rollout = poll.parameters.kind.rolls_out and not poll.run_state.workflow.is_automatic
+    is_persons_rollout = poll.parameters.kind is RunKind.ORDINARY and not poll.run_state.workflow.is_automatic
     if not (is_persons_rollout and poll.covers(pool)) and (reason := stop_reason(poll, pool, machine)):
         return reason
     if not is_available(machine) and (reason := name_required_reason(poll, machine) or _shared_outage(poll, machine)):
@@ -125,7 +127,9 @@ def _shared_outage(poll: Poll, machine: Machine) -> str:
     if with_data := [other for other in returned if not holds_no_data(poll, other)]:
         return f"it may hold the last copy of some data, because it was down with {join_machine_names(with_data)}"
     for pool in poll.snapshot.pools_in_scope(Scope.WORKERS):
-        if pool.spec_changed_at and failed_at < pool.spec_changed_at < poll.run_started_at:
+        # An edit from before the report is taken for a scale-down only if the pool shows no other change.
+        since = failed_at if outdated_machines_in(poll.snapshot, pool) else earliest
+        if pool.spec_changed_at and since < pool.spec_changed_at < poll.run_started_at:
             return f"it may hold the last copy of some data, because {pool} was edited, and may have lost a machine"
     return ""
 
