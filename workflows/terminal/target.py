@@ -230,8 +230,6 @@ def _unused_parameter_warnings(
     if parameters.acknowledges:
         passed_no_acknowledge = arguments.get("acknowledge") == "false"
         yield from unused_flag_warnings("beside --repair or --machine", no_acknowledge=passed_no_acknowledge)
-    if not parameters.repair_machines:
-        yield from unused_flag_warnings("without a name", machine=is_passed["repair_machines"])
 
     if remediates is None:
         return

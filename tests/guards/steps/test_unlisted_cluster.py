@@ -37,7 +37,7 @@ def only_another_cluster_is_listed(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.thorough
 def test_watch_mode_run_for_a_cluster_missing_from_the_config_succeeds_without_creating_a_lease() -> None:
-    cluster = Cluster("w", enforce=False)
+    cluster = Cluster("w", enforce=False, has_lease=False)
     run = cluster.run(enforce="false")
     run.succeeded()
     assert "rollout.yaml" in run.log

@@ -31,7 +31,6 @@ def warnings(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("command", "flag"),
     [
-        (SUBMIT, "--machine ,"),
         (SUBMIT, "--remediate reboot"),
         (SUBMIT, "--allow-talos-admin"),
         (f"{SUBMIT} --repair", "--no-acknowledge"),

@@ -97,9 +97,11 @@ def test_idle_pass_needs_only_the_exported_roles_and_pings(make_pass, cluster, o
     assert (folder / "outputs/may-ping").read_text() == "1"
     requests = [match.groups() for match in map(REQUEST.match, cluster.seen) if match]
     assert {"machines", "leases", "rolloutpermits"} <= {request[3] for request in requests}
-    for method, group, namespace, resource, name in requests:
+    for method, group, namespace, resource, path in requests:
+        name, _, subresource = (path or "").partition("/")
         verb = {"POST": "create", "PUT": "update", "GET": "get" if name else "list"}[method]
-        needed.append({"verb": verb, "group": group, "namespace": namespace, "resource": resource, "name": name})
+        target = {"resource": resource, "subresource": subresource, "name": name or None}
+        needed.append({"verb": verb, "group": group, "namespace": namespace} | target)
     for asked in needed:
         assert cluster._may("system:serviceaccount:argo:capi-rollout-backstop", [], asked), asked
 

@@ -33,6 +33,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
 def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_check_blocks(
     lab: Enforced, fault, minutes: int
 ) -> None:
+    extra_faults.add_lease(lab.person)
     lab.commit(FIRST)
     *healthy, down = lab.outdated(FIRST)
     fault(lab.person, down)

@@ -169,8 +169,15 @@ def test_secrets_of_health_checks_are_mounted_only_in_the_control_plane_and_work
 
     steps = {each["name"]: each["script"]["volumeMounts"] for each in exported["spec"]["templates"] if "script" in each}
     mounts = {name: [m["mountPath"] for m in each if SECRETS_FOLDER in m["mountPath"]] for name, each in steps.items()}
-    both = [f"{SECRETS_FOLDER}/capi-rollout-kubeconfigs", f"{SECRETS_FOLDER}/token"]
-    expected = {"preflight": both[:1], "control-plane": both, "workers": both}  # preflight reads the heartbeats
+    reader, token, drain = (
+        f"{SECRETS_FOLDER}/{name}" for name in ("capi-rollout-kubeconfigs", "token", "capi-rollout-drain")
+    )
+    expected = {
+        "preflight": [reader],  # it reads the heartbeats
+        "control-plane": [reader, token, drain],
+        "workers": [reader, token, drain],
+        "report": [drain],  # it lifts a cordon
+    }
     assert {name: each for name, each in mounts.items() if each} == expected
 
 
