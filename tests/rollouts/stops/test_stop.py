@@ -206,7 +206,7 @@ def test_stop_is_dated_by_the_api_server_after_the_cluster_was_read(server_ahead
     get = client.get
 
     def get_slowly(kind, *rest):
-        lab.advance(3 * (kind == LEASE))
+        lab.advance(3 * (kind == LEASE and lab.request_record.stopped_at is None))
         return get(kind, *rest)
 
     client.get = get_slowly

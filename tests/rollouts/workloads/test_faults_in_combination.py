@@ -77,7 +77,7 @@ def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
         site.live(MINUTE)
         site.kill_pod()
         site.live(1)
-        site.remove(site.find("Lease", "capi-rollout-homelab"))
+        site.lose_lease()
         site.live(10 * MINUTE)
         assert site.removed == CONTROL_PLANE
 

@@ -34,6 +34,8 @@ class LinstorApi(FakeApi):
         super().__init__(tls)
         self.linstor = linstor
         self.grants: Iterable[AccessRule] = (*load_storage_profile(WIPED).read_access_rules, *STEP_READ_GRANTS)
+        no_pods = {"apiVersion": "v1", "kind": "PodList", "metadata": {"resourceVersion": "1"}, "items": []}
+        self.replies["GET", "/api/v1/pods"] = 200, no_pods  # so a run has nothing to drain
 
     def client(self) -> Client:
         """Return a client for the API server, if that has no TLS. The caller closes it."""
