@@ -59,11 +59,8 @@ class Drainer:
 
     def with_readings(self, poll: Poll) -> Poll:
         """Return the poll with a reading of each Node whose drain is due, or that can get pods despite its permit."""
-        targets = [
-            target
-            for target in draining.drain_targets(poll, self._session.scope)
-            if target.awaits_drain or (target.is_allowed and not find_drain(poll, target.machine.name))
-        ]
+        targets = draining.drain_targets(poll, self._session.scope)
+        targets = [target for target in targets if target.awaits_drain or target.is_allowed]
         if not targets:
             return poll
         readings = {target.machine.node_name: self._read(poll, target) for target in targets}
@@ -119,7 +116,8 @@ class Drainer:
                     cordons.require_drain_access(client)
         except _FAILURES as error:
             lacks_access = isinstance(error, Forbidden | UnusableCredential)
-            return DrainReading(error=printable(str(error), _MAX_ERROR_CHARS), lacks_access=lacks_access)
+            # Pods that were seen must revoke an unused permit, even if the drain's account then fails.
+            return replace(reading, error=printable(str(error), _MAX_ERROR_CHARS), lacks_access=lacks_access)
         if not reading.needs_drain and (drain is None or drain.ended_at):
             self._empty_nodes[node_name] = poll, reading
         return reading

@@ -3,6 +3,7 @@
 import pytest
 
 from guards.drain.pods import read_node_pods
+from guards.kube.errors import Unreachable
 from guards.parameters import Parameters
 from guards.shared.drain import DRAIN_SECRET
 from guards.shared.naming import SKIP_DRAIN
@@ -440,3 +441,23 @@ def test_explain_names_a_leftover_cordon_despite_the_waiver(monkeypatch):
     run = lab.rerun(120, **ON, waive=RULE)
     assert apps.cordoned == ["cp-1"]  # such a run has no account with which to lift it
     assert "kubectl patch node cp-1" in lab.explain(run)
+
+
+def test_permit_is_revoked_for_a_primary_although_the_drains_account_gets_no_answer(lab, apps, monkeypatch):
+    def fail(_client):
+        raise Unreachable("connection refused")
+
+    monkeypatch.setattr("guards.drain.cordons.require_drain_access", fail)
+    delay_the_provider(lab, 200)
+    lab.after(60, apps.add_database, "cp-1", "cp-2")
+    lab.run(400, until=lambda: apps.stopped_abruptly, **ON)
+    assert (wiped_roles(apps), lab.removed) == ([], [])
+
+
+def test_primary_that_arrives_after_the_drain_is_switched_over(lab, apps):
+    apps.add("web", "cp-1")
+    delay_the_provider(lab, 300)
+    lab.after(80, lambda: apps.cordon("cp-1", is_set=False))
+    lab.after(90, apps.add_database, "cp-1", "cp-2")
+    lab.run(600, until=lambda: apps.stopped_abruptly, **ON)
+    assert wiped_roles(apps) == ["replica"]
