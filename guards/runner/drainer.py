@@ -59,8 +59,8 @@ class Drainer:
 
     def with_readings(self, poll: Poll) -> Poll:
         """Return the poll with a reading of each Node whose drain is due, or that can get pods despite its permit."""
-        targets = draining.drain_targets(poll, self._session.scope)
-        targets = [target for target in targets if target.awaits_drain or target.is_allowed]
+        candidates = draining.drain_targets(poll, self._session.scope)
+        targets = [target for target in candidates if target.awaits_drain or target.is_allowed]
         if not targets:
             return poll
         readings = {target.machine.node_name: self._read(poll, target) for target in targets}
