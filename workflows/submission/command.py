@@ -10,7 +10,7 @@ A *target* is one cluster with the parameters of its run. The imports inside fun
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
@@ -23,7 +23,7 @@ from guards.shared.naming import SEQUENCE_STARTED_AT
 from guards.shared.runs import RunKind
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
-from workflows.terminal.confirm import confirm, is_interactive
+from workflows.terminal.confirm import confirm
 from workflows.terminal.console import (
     OutputFormat,
     OutputOption,
@@ -79,9 +79,10 @@ class _Submission:
 
 
 @dataclass(frozen=True)
-class _Following:
-    """The flags that say how long the command stays with its run."""
+class _Attention:
+    """The flags that say whether the command asks first, and how long it stays with its run."""
 
+    yes: bool
     watch: bool
     wait: bool
     max_wait: timedelta | None
@@ -99,6 +100,16 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     options: ClusterOptions,
     every: Annotated[
         bool, typer.Option("--all", help="Roll out every cluster of the config file in turn; stop at a failure.")
+    ] = False,
+    data_exists_elsewhere: Annotated[
+        bool,
+        typer.Option(
+            "--data-exists-elsewhere",
+            help="With --replace: declare that the machine's data has other copies. If it has none, it is lost.",
+        ),
+    ] = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", "-y", help="With --replace: do not ask. Required without a terminal.")
     ] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Like --wait, and print the rollout's progress.")] = False,
     wait: Annotated[bool, typer.Option("--wait", help="Wait for the run and exit with its exit code.")] = False,
@@ -124,6 +135,8 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     """
     max_wait = parse_timeout(timeout) if timeout is not None else None
     _check_flags(options, dry_run, all_clusters=every, waits=watch or wait, has_timeout=timeout is not None)
+    if data_exists_elsewhere:
+        options = _with_word(options)
     if every and dry_run is DryRun.NONE:
         return _submit_all(options, output, watch, max_wait)
     if every:
@@ -133,7 +146,7 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     if target.unlisted_cluster_warning:
         print_message(f"warning: {target.unlisted_cluster_warning}")
     if target.parameters.kind is RunKind.REPLACE and dry_run is not DryRun.CLIENT:
-        return _replace(options, target, dry_run, output, _Following(watch, wait, max_wait))
+        return _replace(options, target, dry_run, output, _Attention(yes, watch, wait, max_wait))
     with _submit(options, target, dry_run, watch) as submission:
         workflow = submission.workflow
         print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
@@ -158,6 +171,14 @@ def _check_flags(
         flag = "--replace" if replaces else "--repair"
         advice = "pass --cluster instead of --all"
         raise CommandError(Exit.USAGE, f"{flag} is a decision about one cluster. Next: {advice}")
+
+
+def _with_word(options: ClusterOptions) -> ClusterOptions:
+    """Return the options with the run parameter that `--data-exists-elsewhere` stands for."""
+    if "replaceMachine" not in options.arguments:
+        cause = "--data-exists-elsewhere is a statement about one machine"
+        raise CommandError(Exit.USAGE, f"{cause}. Next: name it with --replace MACHINE")
+    return replace(options, arguments=options.arguments | {"repairMachines": options.arguments["replaceMachine"]})
 
 
 @contextmanager
@@ -214,7 +235,7 @@ def _client_dry_run_warnings(target: Target) -> Iterator[str]:
 
 
 def _replace(
-    options: ClusterOptions, target: Target, dry_run: DryRun, output: OutputFormat, following: _Following
+    options: ClusterOptions, target: Target, dry_run: DryRun, output: OutputFormat, attention: _Attention
 ) -> None:
     """Ask, submit the run, delete the Machine on its go-ahead, and follow the run further if the flags say so."""
     from workflows.submission import replacement
@@ -231,17 +252,16 @@ def _replace(
         target = proposal.target
         for line in (*proposal.lines, *describe_new_run(client, target)):
             print_message(line)
-        # Without a terminal, the name is the consent, as for every other run.
-        confirm(yes=proposal.machine is None or dry_run is DryRun.SERVER or not is_interactive())
+        confirm(yes=attention.yes or dry_run is DryRun.SERVER)
 
         workflow = _create_workflow(client, target, replacement.build_attended_submission(client, target), dry_run)
         print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
-        started_at, max_wait = client.now(), following.max_wait
+        started_at, max_wait = client.now(), attention.max_wait
         if proposal.machine and dry_run is DryRun.NONE:
             deletion = Deletion(client, target, workflow, proposal.machine, proposal.copy_holders, print_message)
             deletion.carry_out(max_wait)
-        if following.watch or following.wait:
-            submission = _Submission(target, workflow, client, progress_client=client if following.watch else None)
+        if attention.watch or attention.wait:
+            submission = _Submission(target, workflow, client, progress_client=client if attention.watch else None)
             time_left = max_wait and max(max_wait - (client.now() - started_at), timedelta(0))
             with detach_on_interrupt():
                 result, failure_lines = submission.wait(time_left)

@@ -104,7 +104,7 @@ def _describe(poll: Poll, machine: Machine) -> tuple[str, ...]:
         as_sentence(describe_successor(poll)),
     ]
     if machine.name in poll.parameters.repair_machines:
-        lines.append("With --machine you declare that its data exists elsewhere. Otherwise that data is lost.")
+        lines.append("You declare that its data exists elsewhere. Otherwise that data is lost.")
         if not is_available(machine) and (records := replacements_in_the_way(poll, machine)):
             lines.append(f"If it stays down, it goes although {records[0]} is open, and even if checks fail.")
         elif not is_available(machine):

@@ -68,9 +68,9 @@ class Played(Enforced):
         with self.lock:
             (self.script.pop(0) if self.script else lambda: self.edit(status=REFUSED))()
 
-    def replace(self, *flags: str, then: tuple[Callable[[], object], ...] = (), answer: str = "") -> Result:
+    def replace(self, *flags: str, then: tuple[Callable[[], object], ...] = (), answer: str | None = None) -> Result:
         self.script = list(then)
-        argv = ["submit", "--cluster", "homelab", "--replace", self.name, *flags]
+        argv = ["submit", "--cluster", "homelab", "--replace", self.name, *flags, *["--yes"] * (answer is None)]
         return CliRunner().invoke(app, argv, input=answer, catch_exceptions=False)
 
     def attendance_left(self) -> timedelta:
@@ -129,8 +129,8 @@ def interrupt() -> None:
         ["--replace", "w-1", "--all"],
         ["--replace", "w-1", "--repair"],
         ["--replace", "w-1", "--pool", "apps"],
-        ["--replace", "w-1", "--machine", "w-2"],
-        ["--replace", "w-1", "--machine", "w-1", "--machine", "w-2"],
+        ["--data-exists-elsewhere"],
+        ["--data-exists-elsewhere", "--repair"],
     ],
 )
 def test_flags_that_ask_for_more_than_one_machine_are_rejected(on: Run, api: FakeApi, flags: list[str]) -> None:
@@ -183,10 +183,14 @@ class TestBeforeTheRun:
         assert (played.replace().exit_code, played.workflows()) == (77, [])
 
     def test_on_a_terminal_it_asks_first(self, played: Played, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr("workflows.submission.command.is_interactive", lambda: True)
         monkeypatch.setattr("workflows.terminal.confirm.is_interactive", lambda: True)
         assert (played.replace(answer="n\n").exit_code, played.workflows()) == (3, [])
         assert played.replace(answer="y\n", then=(played.go_ahead,)).exit_code == 0
+
+    def test_without_a_terminal_it_needs_yes(self, played: Played) -> None:
+        result = played.replace(answer="y\n", then=(played.go_ahead,))
+        assert (result.exit_code, played.workflows()) == (2, [])
+        assert "--yes" in result.stderr
 
     def test_server_dry_run_waits_for_nothing(self, played: Played) -> None:
         assert (played.replace("--dry-run=server", then=(played.go_ahead,)).exit_code, played.deletes) == (0, [])
@@ -272,7 +276,7 @@ class TestTheDelete:
             played.person.change_pool_spec("apps", replicas=1 if shrinks else 2)
             played.person.advance(1800)
 
-        result = played.replace(*["--machine", played.name] * has_word, then=(scale_down, played.go_ahead))
+        result = played.replace(*["--data-exists-elsewhere"] * has_word, then=(scale_down, played.go_ahead))
         assert result.exit_code == code
         assert (played.machine["uid"] in played.deletes) is (code == 0)
         if code:

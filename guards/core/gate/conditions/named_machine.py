@@ -6,13 +6,13 @@ preflight and every poll until the deletion ask for the refusals, so a change in
 
 from collections.abc import Iterator
 
+from guards.core.gate.conditions.shown import changed_since_submission, later_commit_refusals
 from guards.core.gate.conditions.successors import find_creation_blockers
 from guards.core.gate.machines.accounting import is_gate_open, living_machines_in_set, usable_permits
 from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.named import (
-    is_on_delete,
     machine_to_delete,
     named_machine,
     named_pool,
@@ -23,11 +23,10 @@ from guards.core.gate.machines.named import (
 )
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
-from guards.core.gate.machines.removals import Removal, holds_no_data
-from guards.core.gate.machines.tracking import tracked_records
+from guards.core.gate.machines.removals import Removal
 from guards.core.gate.replacements.records import other_replacements
 from guards.core.model import Machine, Pool
-from guards.core.poll import Poll, is_ready, is_state_unknown
+from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.core.wording import commands
@@ -55,7 +54,7 @@ def replace_refusals(poll: Poll) -> list[Finding]:
         return [_refusal(text, commands.repair_remedy(poll, machine))]
 
     refusals = [*_authority_refusals(poll, pool), *_successor_refusals(poll, pool, machine)]
-    refusals += _later_commit_refusals(poll, pool, machine)
+    refusals += later_commit_refusals(poll, pool, machine)
     if pool.scope is Scope.CONTROL_PLANE:
         refusals += _control_plane_refusals(poll, pool, machine)
     return refusals or list(_last_copy_refusals(poll, machine))
@@ -131,18 +130,6 @@ def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Fi
             yield _refusal(f"{machine.name} would get no successor: {blocker.text}", roll_out)
 
 
-def _later_commit_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
-    """Refuse to give the successor a spec that was committed after the person had been told which one it gets."""
-    submitted_at, pin = poll.run_state.workflow.submitted_at, poll.run_state.pinned_pools.get(pool.uid)
-    may_get_new_spec = machine.outdated_reasons if pool.scope is Scope.CONTROL_PLANE else is_on_delete(pool)
-    if submitted_at is None or not may_get_new_spec:
-        return
-    if (pool.spec_changed_at and pool.spec_changed_at > submitted_at) or (pin and pin.generation != pool.generation):
-        text = f"{pool} has changed since this run was submitted, and the successor of {machine.name} would get that"
-        again = commands.submit_replacement(poll, machine.name)
-        yield _refusal(text, new_run_remedy(again, text=f"if you want the new spec, replace {machine.name}"))
-
-
 def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the pool or the machine's MachineSet is too large, or is about to be scaled down."""
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
@@ -169,30 +156,12 @@ def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
     """
     reason = name_required_reason(poll, machine) if is_down(machine, poll) else ""
     if reason and machine.name in poll.parameters.repair_machines:
-        changed = _changed_since_submission(poll, machine)
+        changed = changed_since_submission(poll, machine)
         later = f"{join_machine_names(changed)} failed, left or came after --machine had been given"
         reason = f"{reason}, and {later}" if changed else ""
     if reason:
         remedies = commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
         yield Finding("repair", reason, remedies=remedies, key=LAST_COPY_KEY)
-
-
-def _changed_since_submission(poll: Poll, named: Machine) -> list[Machine]:
-    """Return the other machines that show a loss of which the person could not know. A new one may follow a wipe."""
-    submitted_at = poll.run_state.workflow.submitted_at
-    if submitted_at is None:
-        return []
-    records = tracked_records(poll).replacements
-    expected = {each.successor_name for each in records if (each.removal_started_at or submitted_at) < submitted_at}
-    changed = []
-    for machine in poll.snapshot.machines:
-        has_failed = not is_ready(machine) and not is_state_unknown(machine) and not holds_no_data(poll, machine)
-        times = [machine.deleting_since, machine.ready_since if has_failed else None]
-        if machine.name not in expected:
-            times.append(machine.created_at)
-        if machine is not named and any(time > submitted_at for time in times if time):
-            changed.append(machine)
-    return changed
 
 
 def replacements_in_the_way(poll: Poll, machine: Machine) -> list[Replacement]:

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster("capi")
 @contextmanager
 def replacing(lab: Lab, machine: str) -> Iterator[tuple[subprocess.Popen[str], Run]]:
     """Start the command, and yield it with its run."""
-    arguments = ["submit", "--replace", machine, "--site", str(lab.site), "-o", "name"]
+    arguments = ["submit", "--replace", machine, "--yes", "--site", str(lab.site), "-o", "name"]
     pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "text": True}
     program = [sys.executable, "-m", "workflows", *arguments]
     with subprocess.Popen(program, env=lab.management.environment, **pipes) as command:
