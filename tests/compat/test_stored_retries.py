@@ -1,6 +1,7 @@
 """This version reads all that ca08c55c stored, which adds retries to the earlier formats."""
 
 import json
+import re
 
 import pytest
 from pydantic import TypeAdapter
@@ -14,7 +15,7 @@ from tests.compat.test_stored_state import DEPARTURE, WITH_RECORDS, WITH_RETRIES
 from tests.support.status.ended import report
 
 ENFORCED = (*WITH_RECORDS, "deadlocked", "last_copy", "retry_offered", "retried")
-RETRY = "capi-rollout submit --cluster homelab --cluster-namespace default --machine a-3"
+RETRY = "capi-rollout submit --cluster homelab --cluster-namespace default --replace a-3 --data-exists-elsewhere"
 
 
 def as_recorded(remedy_or_step):
@@ -36,6 +37,8 @@ def leaves(value, path=""):
     elif isinstance(value, list):
         for child in value:
             yield from leaves(child, path)
+    elif path.endswith(".command"):  # `submit` has lost --machine
+        yield path, re.sub(r"(?: --repair)? --machine (\S+)$", r" --replace \1 --data-exists-elsewhere", value)
     else:
         yield path, value
 

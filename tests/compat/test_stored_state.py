@@ -401,7 +401,7 @@ def test_machine_that_may_hold_a_last_copy_stays_recorded_with_its_downtime() ->
 def test_findings_in_the_lease_keep_their_remedies_and_what_each_can_lose() -> None:
     (cause,) = ledger("last_copy", WITH_FINDINGS).last_run.causes
     assert values(cause, "rule subject") == ("repair", "MachineDeployment a")
-    repair = "capi-rollout submit --cluster homelab --cluster-namespace default --repair --machine a-2"
+    repair = "capi-rollout submit --cluster homelab --cluster-namespace default --replace a-2 --data-exists-elsewhere"
     assert [values(each, "command loss purpose") for each in cause.remedies] == [
         ("kubectl -n default describe machine a-2", "nothing", "inspect"),
         (repair, "data", "run"),

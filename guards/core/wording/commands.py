@@ -91,20 +91,21 @@ def submit_without_a_poll(parameters: Parameters, scope: Scope | None = None) ->
 
 
 def submit_named_machines(poll: Poll) -> AdvisedRun:
-    """Return this run again including the machines that it names, which `submit` leaves out."""
+    """Return this run again, including the word about a machine's data, which `submit` leaves out.
+
+    The run parameters can give that word for several machines. A command takes one, so this is the first that is left.
+    """
     parameters = poll.parameters
-    return replace(
-        _with_selection(_plain_run(poll), parameters),
-        kind=parameters.kind,
-        replaced_machine=parameters.replace_machine,
-        machines=parameters.repair_machines,
-    )
+    names = sorted(parameters.repair_machines, key=lambda name: poll.snapshot.find_machine(name) is None)
+    if not names:
+        return replace(submit(poll), acknowledge=False)
+    return submit_replacement(poll, parameters.replace_machine or names[0], has_copy_elsewhere=True)
 
 
 def submit_replacement(poll: Poll, machine_name: str, *, has_copy_elsewhere: bool = False) -> AdvisedRun:
     """Return the run that replaces one machine. `has_copy_elsewhere` adds the word that a last copy needs."""
-    machines = (machine_name,) if has_copy_elsewhere else ()
-    return replace(_plain_run(poll), kind=RunKind.REPLACE, replaced_machine=machine_name, machines=machines)
+    run = replace(_plain_run(poll), kind=RunKind.REPLACE, replaced_machine=machine_name)
+    return replace(run, data_exists_elsewhere=has_copy_elsewhere)
 
 
 def submit_for_pool(poll: Poll, pool: Pool, *, acknowledge: bool = False) -> AdvisedRun:

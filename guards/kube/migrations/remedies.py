@@ -1,4 +1,7 @@
-"""Convert the remedies that were stored with a `command` line, and with their warning of a stop inside the `text`.
+"""Convert stored remedies, so that they print a command that today's CLI accepts.
+
+The earliest have a `command` line, and their warning of a stop inside the `text`. Later ones have a run, which may list
+the `machines` of the former flag `--machine`.
 
 Leases have them in a run's result and in its waits, and Workflows in the events of a step and in the refusal of a hook.
 """
@@ -38,9 +41,24 @@ def _migrate_remedy(stored: object) -> object:
     remedy = dict(stored)
     if isinstance(first := remedy.get("first"), list):
         remedy["first"] = [_migrate_step(step) for step in first]
-    if not isinstance(remedy.get("command"), str) or not isinstance(remedy.get("text"), str):
-        return remedy
+    if isinstance(remedy.get("command"), str) and isinstance(remedy.get("text"), str):
+        remedy = _with_action(remedy)
+    if isinstance(run := remedy.get("action"), dict) and run.get("machines"):
+        remedy |= {"action": _as_replacement(run), "loss": "data"}
+    return remedy
 
+
+def _as_replacement(run: Object) -> Object:
+    """Return a run that names machines as `--replace` of the first. `explain` advises the next one after that."""
+    machines = run["machines"]
+    if not isinstance(machines, list):
+        return run
+    target = {key: run[key] for key in ("cluster", "namespace", "workflow_namespace", "watch") if key in run}
+    name = run.get("replaced_machine") or machines[0]
+    return target | {"kind": "replace", "replaced_machine": name, "data_exists_elsewhere": True}
+
+
+def _with_action(remedy: Object) -> Object:
     command = remedy.pop("command")
     remedy["action"] = _parse_submit(command) or command
     remedy["text"], _, remedy["released_pools_text"] = remedy["text"].partition(_ENDS_THE_STOP)
@@ -80,4 +98,4 @@ def _parse_submit(command: str) -> Object | None:
 
     if "replaced_machine" in run:
         return run | {"kind": "replace"}
-    return {"kind": "retry" if "machines" in run else "ordinary"} | run
+    return {"kind": "ordinary"} | run

@@ -25,8 +25,8 @@ class AdvisedRun:
     pools: tuple[str, ...] = ()
     replaced_machine: str = ""
     """The machine that a run of the kind REPLACE is for."""
-    machines: tuple[str, ...] = ()
-    """The machines whose data the operator gives up by naming them."""
+    data_exists_elsewhere: bool = False
+    """Whether the operator gives up the data of that machine."""
     acknowledge: bool = False
     has_budget_per_scope: bool = False
     """Whether the run overrides a `budgetScope` of `cluster`."""
@@ -40,7 +40,7 @@ class AdvisedRun:
             "--acknowledge" if self.acknowledge else "",
             "--repair" if self.kind is RunKind.REPAIR else "",
             *_repeated("--replace", self.replaced_machine),
-            *_repeated("--machine", *self.machines),
+            "--data-exists-elsewhere" if self.data_exists_elsewhere else "",
             runs_namespace_flag(self.workflow_namespace),
             "--watch" if self.watch else "",
         ]

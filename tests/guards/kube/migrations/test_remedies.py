@@ -7,7 +7,7 @@ from pydantic import TypeAdapter
 
 from guards.kube.argo.hooks import parse_refusal
 from guards.kube.migrations.remedies import migrate_remedies
-from guards.shared.messages.remedies import Purpose, Remedy
+from guards.shared.messages.remedies import Purpose, Remedy, Risk
 from guards.shared.runs import RunKind
 
 CLUSTER = "--cluster lab --cluster-namespace capi"
@@ -30,15 +30,37 @@ def opened(**stored) -> Remedy:
         ("", RunKind.ORDINARY, "", ()),
         (" --budget-scope scope --scope workers --acknowledge -n runs", RunKind.ORDINARY, "workers", ()),
         (" --pool control-plane --pool gpu", RunKind.ORDINARY, "", ("control-plane", "gpu")),
-        (" --machine w-1 --machine w-2", RunKind.RETRY, "", ()),
-        (" --scope workers --repair --machine w-1", RunKind.REPAIR, "workers", ()),
-        (" --replace w-1 --machine w-1", RunKind.REPLACE, "", ()),
+        (" --scope workers --repair", RunKind.REPAIR, "workers", ()),
+        (" --replace w-1", RunKind.REPLACE, "", ()),
     ],
 )
 def test_submit_becomes_the_run_that_prints_the_same(flags, kind, scope, pools):
     remedy = opened(command=SUBMIT + flags)
     assert (remedy.run.kind, remedy.run.scope, remedy.run.pools) == (kind, scope, pools)
     assert remedy.command == SUBMIT + flags
+
+
+@pytest.mark.parametrize(
+    "flags", ["--machine w-1 --machine w-2", "--scope workers --repair --machine w-1", "--replace w-1 --machine w-1"]
+)
+def test_command_that_named_machines_replaces_the_first_and_says_that_it_can_lose_data(flags):
+    remedy = opened(command=f"{SUBMIT} {flags} -n runs", loss="safeguards")
+    assert (remedy.command, remedy.loss) == (f"{SUBMIT} --replace w-1 --data-exists-elsewhere -n runs", Risk.DATA)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"kind": "retry", "machines": ["w-1", "w-2"], "pools": ["gpu"]},
+        {"kind": "repair", "machines": ["w-1"], "scope": "workers"},
+        {"kind": "replace", "machines": ["w-1"], "replaced_machine": "w-1"},
+    ],
+)
+def test_stored_run_that_named_machines_replaces_the_first(fields):
+    stored = {"text": "replace it", "action": {"cluster": "lab", "namespace": "capi", **fields}, "loss": "data"}
+    (migrated,) = migrate_remedies({"remedies": [stored]})["remedies"]
+    remedy = REMEDY.validate_json(json.dumps(migrated), strict=True)
+    assert remedy.command == f"{SUBMIT} --replace w-1 --data-exists-elsewhere"
 
 
 @pytest.mark.parametrize("command", ["", "kubectl get nodes", STOP, f"{SUBMIT} --unheard-of"])
