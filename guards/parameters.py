@@ -315,6 +315,9 @@ class Parameters(BaseModel):
     workflow_uid: str = template_field("", max_length=64, description="UID of this Workflow.")
     node_name: OptionalName = template_field("", description="Node that runs this pod.")
 
+    kind: RunKind = RunKind.ORDINARY
+    """What the run is for. It is no run parameter: validation sets it from three that are, and `for_run` changes it."""
+
     @field_validator("scope")
     @classmethod
     def _narrow_to_pools(cls, scope: Scope, info: ValidationInfo) -> Scope:
@@ -324,19 +327,33 @@ class Parameters(BaseModel):
             raise ValueError(f"{scope.value!r} leaves out the pool {outside[0]}; name only the pools")
         return smallest_scope(names) if names else scope
 
-    @property
-    def kind(self) -> RunKind:
-        """What the run is for.
+    @field_validator("kind")
+    @classmethod
+    def _read_kind(cls, _: RunKind, info: ValidationInfo) -> RunKind:
+        given = info.data  # it lacks an invalid parameter, which has its own error
+        return RunKind.of(
+            replaced_machine=given.get("replace_machine", ""),
+            repair=given.get("repair", False),
+            machines=given.get("repair_machines", ()),
+        )
 
-        With both `--replace` and `--repair` it is REPLACE, and the preflight refuses it. A rule that must also apply to
-        such a run as a repair tests `repair`.
+    def for_run(self, kind: RunKind, *, machine: str = "", vouched_for: tuple[str, ...] = ()) -> Parameters:
+        """Return the parameters of a run of this kind.
+
+        `machine` is the one that a run of the kind REPLACE takes. The data of `vouched_for` is said to exist elsewhere.
         """
-        return RunKind.of(replaced_machine=self.replace_machine, repair=self.repair, machines=self.repair_machines)
+        purpose = {"repair": kind is RunKind.REPAIR, "replace_machine": machine, "repair_machines": vouched_for}
+        return self.model_copy(update={"kind": kind, **purpose})
+
+    @property
+    def exceeds_one_machine(self) -> bool:
+        """Whether a run of the kind REPLACE is also asked for a repair, for pools, or for another machine."""
+        return bool(self.repair or self.pools or set(self.repair_machines) - {self.replace_machine})
 
     @property
     def serves_health_check(self) -> bool:
         """Whether it is the backstop's repair run, which permits nothing but a MachineHealthCheck's deletions."""
-        return self.repair and is_health_check_run_name(self.workflow_name)
+        return self.kind is RunKind.REPAIR and is_health_check_run_name(self.workflow_name)
 
     @property
     def keeps_specs(self) -> bool:
@@ -380,7 +397,7 @@ class Parameters(BaseModel):
         return self.enforce or self.covers(scope)
 
 
-KNOBS = parameter_specs(Parameters)
+KNOBS = tuple(spec for spec in parameter_specs(Parameters) if spec.field_name != "kind")
 """The specifications of all run parameters, in the order of the WorkflowTemplate's arguments."""
 
 USER_PARAMETER_SPECS = tuple(spec for spec in KNOBS if not spec.is_set_by_template)

@@ -122,7 +122,7 @@ class Poll(Memoizing):
     def is_repairing(self) -> bool:
         """Return whether the run takes only machines that are down, and so tolerates others that were down already."""
         named = self.run_state.named_machine
-        return self.parameters.repair or (named is not None and named.was_down)
+        return self.parameters.kind is RunKind.REPAIR or (named is not None and named.was_down)
 
     def is_stopped(self, pool: Pool) -> bool:
         """Return whether an earlier stop keeps this run from rolling out the pool."""

@@ -10,6 +10,7 @@ from guards.core.poll import is_ready
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.kube.ports import Clock
 from guards.parameters import Parameters, Scope
+from guards.shared.runs import RunKind
 from guards.talos.ports import BadCredential, NoCredential, TalosReader
 
 _QUERY_INTERVAL = timedelta(seconds=10)  # at least, however often the cluster changes, except before a permit
@@ -55,7 +56,7 @@ class EtcdReader:
     def _is_involved(self, snapshot: Snapshot) -> bool:
         """Return whether the machine to go is part of the control plane. A named one counts until it is replaced."""
         members = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-        if not self.parameters.replace_machine:
+        if self.parameters.kind is not RunKind.REPLACE:
             return any(machine.is_remediation_due and not machine.deleting_since for machine in members)
 
         names = {machine.name for machine in members}

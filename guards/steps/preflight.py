@@ -43,6 +43,7 @@ from guards.runner.requests import admit_run, with_start_advice
 from guards.shared.argo.hooks import CALL_PARAMETER
 from guards.shared.argo.step_names import ASKS_ETCD_OUTPUT, ENFORCED_OUTPUT
 from guards.shared.naming import triggered_workflow_name
+from guards.shared.runs import RunKind
 from guards.steps.environment import Environment
 from guards.steps.startup import (
     first_poll,
@@ -163,7 +164,7 @@ def _finish(environment: Environment, poll: Poll, result: Result) -> Result:
         trial_call = build_trial_call(poll.snapshot, poll.parameters, drill=False)
     # Write the output even if there is no hook to try. Argo would otherwise use its default, which fails the trials.
     environment.journal.write_outputs({CALL_PARAMETER: trial_call})
-    may_serve_health_checks = poll.parameters.enforce and not poll.parameters.replace_machine
+    may_serve_health_checks = poll.parameters.enforce and poll.parameters.kind is not RunKind.REPLACE
     asks_etcd = may_serve_health_checks and may_remediate_a_member(poll.snapshot)
     environment.journal.write_counters({ASKS_ETCD_OUTPUT: int(asks_etcd)})
     return _refuse_if_gate_is_inactive(environment, poll, result)

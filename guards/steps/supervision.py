@@ -154,7 +154,7 @@ def remediation_disabled_reason(environment: Environment, parameters: Parameters
     """
     if parameters.max_remediations == 0:
         return "maxRemediations is 0"
-    if parameters.repair:
+    if parameters.kind is RunKind.REPAIR:
         return "a repair run removes only what it permits"
     if parameters.kind is RunKind.REPLACE:
         return "the run replaces only the named machine"

@@ -122,3 +122,11 @@ def test_keys_of_the_optional_parts_in_architecture_page_exist() -> None:
         field = schema["properties"][top]
         if nested:
             assert nested in schema["$defs"][field["$ref"].rpartition("/")[2]]["properties"]
+
+
+@pytest.mark.thorough
+def test_only_the_parameters_derive_the_kind_of_a_run() -> None:
+    """`model_copy` would leave the stored kind behind, and a rule that reads the flag could disagree with it."""
+    use = re.compile(r'parameters\.repair\b|"(replace_machine|repair_machines)":|"repair": (True|False)')
+    sources = [file for package in ("guards", "workflows") for file in (ROOT / package).rglob("*.py")]
+    assert [file.name for file in sources if use.search(file.read_text())] == ["parameters.py"]

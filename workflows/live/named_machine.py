@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from guards.core.gate.machines.named import note_named_machine
 from guards.exits import Exit
+from guards.shared.runs import RunKind
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
@@ -20,7 +21,7 @@ def with_unfinished_replacement(situation: Situation) -> Situation:
     name = "" if situation.active_run else _name_in_last_run(situation)
     if not _is_replacement_open(situation, name):
         return situation
-    poll = replace(situation.poll, parameters=situation.poll.parameters.model_copy(update={"replace_machine": name}))
+    poll = replace(situation.poll, parameters=situation.poll.parameters.for_run(RunKind.REPLACE, machine=name))
     return replace(situation, poll=replace(poll, run_state=note_named_machine(poll)))
 
 

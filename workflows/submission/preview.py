@@ -103,7 +103,7 @@ def _describe_selection(poll: Poll, *, has_stop: bool) -> list[str]:
 
 def _describe_fault(poll: Poll) -> list[str]:
     """Return the lines that name what the last run saw broken, and the machines that this one may still replace."""
-    if not poll.parameters.enforce or poll.parameters.repair:
+    if not poll.parameters.enforce or poll.parameters.kind is RunKind.REPAIR:
         return []
     baseline = rollout_baseline(poll)
     causes = [join_truncated(baseline.owed_names, most=_MAX_NAMES)] if baseline and baseline.owed_names else []

@@ -18,6 +18,7 @@ from guards.core.rollout.preflight import preflight
 from guards.core.verdict import Decision
 from guards.parameters import Scope
 from guards.shared.naming import health_check_run_name
+from guards.shared.runs import RunKind
 from guards.subcommand_parameters import BackstopStarts
 
 
@@ -42,7 +43,9 @@ def choose_health_check_run(
 
     def first_poll(scope: Scope) -> Poll:
         any_name = health_check_run_name(snapshot.cluster.name, fingerprint())
-        parameters = poll.parameters.with_scope(scope).model_copy(update={"repair": True, "workflow_name": any_name})
+        parameters = (
+            poll.parameters.with_scope(scope).for_run(RunKind.REPAIR).model_copy(update={"workflow_name": any_name})
+        )
         return build_first_poll(snapshot, lease_state, parameters, record)
 
     run_poll = first_poll(Scope.WORKERS)

@@ -25,6 +25,7 @@ from guards.core.wording.remedies.other_runs import simulate_next_run
 from guards.parameters import AutomaticRuns, Scope
 from guards.shared.messages.remedies import Start
 from guards.shared.naming import HOLD_ANNOTATION
+from guards.shared.runs import RunKind
 from guards.subcommand_parameters import BackstopStarts
 
 _EVENT_DELAY = timedelta(minutes=1)
@@ -141,8 +142,9 @@ def _predict_chosen_run(
         cluster=replace(cluster, rollout_annotations=annotations),
         pools=tuple(replace(pool, spec_changed_at=None) for pool in poll.snapshot.pools),
     )
-    of_no_run = {"workflow_name": "", "workflow_uid": "", "tcp_generation": "", "replace_machine": ""}
-    pass_poll = build_first_poll(snapshot, lease_state, poll.parameters.model_copy(update=of_no_run), record)
+    of_no_run = {"workflow_name": "", "workflow_uid": "", "tcp_generation": ""}
+    parameters = poll.parameters.for_run(RunKind.ORDINARY).model_copy(update=of_no_run)
+    pass_poll = build_first_poll(snapshot, lease_state, parameters, record)
     run = choose_run(pass_poll, record_backstop_pass(pass_poll, record), lease_state, starts)
     if run is None:
         return Start.MANUAL

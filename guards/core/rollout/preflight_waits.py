@@ -36,6 +36,7 @@ from guards.core.wording.phrases import join_machine_names
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
+from guards.shared.runs import RunKind
 
 
 def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
@@ -45,7 +46,11 @@ def wait_before_refusing(poll: Poll, lease_state: LeaseState) -> Finding | None:
     """
     if replace_refusals(poll) or any(check_pool_names(poll)):
         return None
-    at_rest = poll.snapshot.cluster.control_plane_initialized and has_nothing_to_do(poll) and not poll.parameters.repair
+    at_rest = (
+        poll.snapshot.cluster.control_plane_initialized
+        and has_nothing_to_do(poll)
+        and poll.parameters.kind is not RunKind.REPAIR
+    )
     if _has_lasting_refusal(poll, lease_state, at_rest=at_rest):
         return None
     if status_finding := _wait_for_status(poll):

@@ -64,7 +64,7 @@ def stop_step(poll: Poll, text: str = "stop the run") -> Step:
 def submit(poll: Poll, *, scope: Scope | None = None, acknowledge: bool = False) -> AdvisedRun:
     """Return another run, which has this run's scope and pools unless `scope` is given."""
     parameters = poll.parameters
-    if not parameters.repair:
+    if parameters.kind is not RunKind.REPAIR:
         parameters = parameters.with_scope(parameters.scope, poll.pool_names_to_advise)
     return _repeat(_plain_run(poll), parameters, scope, acknowledge=acknowledge)
 
@@ -80,7 +80,8 @@ def submit_everything(poll: Poll) -> AdvisedRun:
 
 def submit_after_stop(poll: Poll) -> AdvisedRun:
     """Return the run after one that a stop ends. That is no failure, so a retry leaves nothing to acknowledge."""
-    return submit(replace(poll, parameters=poll.parameters.model_copy(update={"repair_machines": ()})))
+    is_retry = poll.parameters.kind is RunKind.RETRY
+    return submit(replace(poll, parameters=poll.parameters.for_run(RunKind.ORDINARY)) if is_retry else poll)
 
 
 def submit_without_a_poll(parameters: Parameters, scope: Scope | None = None) -> AdvisedRun:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.gate.conditions.named_machine import give_up_remedy
+from guards.core.gate.machines.consent import has_word
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss, removal_candidates
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Machine, Pool
@@ -41,17 +42,10 @@ def unproven_copies(poll: Poll, machine: Machine) -> tuple[UnprovenCopy, ...]:
 def copy_proof_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wait]:
     """Yield a wait for each broken worker that this removal could take, and that has neither a proof nor the word."""
     for machine in removal_candidates(poll, pool, removal):
-        if not needs_proof(poll, machine) or _has_word(poll, machine):
+        if not needs_proof(poll, machine) or has_word(poll, machine):
             continue
         if unproven := unproven_copies(poll, machine):
             yield _proof_wait(poll, machine, unproven)
-
-
-def _has_word(poll: Poll, machine: Machine) -> bool:
-    """Return whether `--machine` has named the machine after it had failed, in a run of any kind."""
-    submitted_at, failed_at = poll.run_state.workflow.submitted_at, machine.node_ready_since
-    has_failed_since = submitted_at is not None and failed_at is not None and failed_at > submitted_at
-    return machine.name in poll.parameters.repair_machines and not has_failed_since
 
 
 def _proof_wait(poll: Poll, machine: Machine, unproven: tuple[UnprovenCopy, ...]) -> Wait:

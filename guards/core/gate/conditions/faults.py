@@ -42,6 +42,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, new_run_remedy
+from guards.shared.runs import RunKind
 from guards.shared.versions import scan_version
 
 _TIME_TO_SEE_A_COMMIT = timedelta(minutes=1)  # a person can commit and submit between two polls of the active run
@@ -137,7 +138,7 @@ def further_owed_names(poll: Poll) -> list[str]:
 def awaits_first_survey(poll: Poll) -> bool:
     """Return whether a person's run has yet to see what is broken, so that it can tell what breaks further."""
     baseline = rollout_baseline(poll)
-    if baseline is None or poll.run_state.workflow.is_automatic or poll.parameters.repair:
+    if baseline is None or poll.run_state.workflow.is_automatic or poll.parameters.kind is RunKind.REPAIR:
         return False
     return bool(baseline.released_names) and baseline.surveying_run_uid != poll.parameters.workflow_uid
 

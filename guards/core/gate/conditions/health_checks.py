@@ -51,7 +51,7 @@ def _may_queue(poll: Poll, pool: Pool, removal: Removal) -> bool:
         return False
     if removal.loss <= Loss.BROKEN:
         return True
-    if poll.parameters.repair and is_outside_windows(poll, pool):
+    if poll.parameters.kind is RunKind.REPAIR and is_outside_windows(poll, pool):
         return False  # a repair run that waited for days would keep every other run in the queue
     are_others_stable = all(other is machine for other in unstable_machines(poll))
     return are_others_stable and not other_replacements(poll, removal.machines)

@@ -72,7 +72,7 @@ def _contradictions(poll: Poll) -> Iterator[Finding]:
             f"Cluster {poll.snapshot.cluster.name} is in watch mode, and --replace needs the gate",
             commands.TURN_ON_THE_GATE,
         )
-    if parameters.repair or parameters.pools or set(parameters.repair_machines) - {name}:
+    if parameters.exceeds_one_machine:
         alone = new_run_remedy(commands.submit_replacement(poll, name), text=f"replace only {name}")
         yield _refusal("--replace takes one machine, so it excludes --repair, --pool and any other --machine", alone)
 

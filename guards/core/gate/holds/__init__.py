@@ -26,10 +26,11 @@ from guards.core.gate.holds.request import Hold, PermitRequest
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.preconditions.blocking import precondition_holds
 from guards.core.verdict import Finding
+from guards.shared.runs import RunKind
 
 
 def _repair_run_holds(request: PermitRequest) -> Iterator[Finding]:
-    if not request.poll.parameters.repair or request.removal.is_for_health_check:
+    if request.poll.parameters.kind is not RunKind.REPAIR or request.removal.is_for_health_check:
         return
     yield from repair_holds(request.poll, request.pool, request.removal)
     earlier = [removal for _, removal in request.allowed_removals_ahead if removal.machines]
@@ -150,7 +151,7 @@ def find_holds(request: PermitRequest) -> Iterator[Finding]:
     if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):
         loss = Loss.DEGRADED  # beside another replacement, a broken machine waits for its turn
     for hold in (*FIRST, *BY_LOSS[loss], *LAST):
-        if request.poll.parameters.repair and hold in NOT_IN_A_REPAIR_RUN:
+        if request.poll.parameters.kind is RunKind.REPAIR and hold in NOT_IN_A_REPAIR_RUN:
             continue
         if request.removal.permit.go_ahead_of and hold in NOT_FOR_A_GO_AHEAD:
             continue

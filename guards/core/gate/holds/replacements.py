@@ -37,6 +37,7 @@ from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.core.wording.wiping import overrides_unless_last_copy
 from guards.parameters import SCOPES, Scope
 from guards.shared.messages.remedies import safe_remedy
+from guards.shared.runs import RunKind
 
 
 def open_replacement_holds(request: PermitRequest) -> Iterator[Finding]:
@@ -52,7 +53,7 @@ def _large_scale_down_holds(request: PermitRequest) -> Iterator[Finding]:
     pool = request.pool
     to_wipe = machines_with_data(request.removal)
     limit = max_open_replacements(poll, *SCOPES)
-    if poll.parameters.repair:
+    if poll.parameters.kind is RunKind.REPAIR:
         return  # a repair run has a stricter hold of its own
     if not has_data_safeguards(poll, pool_key_of(pool)) or len(to_wipe) <= limit:
         return

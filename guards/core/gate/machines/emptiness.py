@@ -9,12 +9,13 @@ from guards.core.gate.machines.health import SAME_AGE_TOLERANCE, never_had_a_nod
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready
 from guards.parameters import Scope
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 
 def empty_workers_for_repair(poll: Poll) -> frozenset[str]:
     """Return the names of the workers whose Node has never been Ready. Empty unless this is a repair run."""
-    return never_ready_workers(poll) if poll.parameters.repair else frozenset()
+    return never_ready_workers(poll) if poll.parameters.kind is RunKind.REPAIR else frozenset()
 
 
 def never_ready_workers(poll: Poll) -> frozenset[str]:

@@ -27,6 +27,7 @@ from guards.core.model import Machine, MachineSet, Pool
 from guards.core.permits import MACHINE, MACHINE_SET, Permit
 from guards.core.poll import Poll, is_available
 from guards.parameters import Scope
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 
@@ -72,12 +73,12 @@ def _predict_for_workers(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     scale_down = _find_gated_scale_down(poll, pool)
     if scale_down is not None:
         machine_set, min_replicas = scale_down
-        needs_repair_prediction = poll.parameters.repair and machine_set.is_outdated
+        needs_repair_prediction = poll.parameters.kind is RunKind.REPAIR and machine_set.is_outdated
         if not needs_repair_prediction:
             return (_build_spare_removal(poll, pool, machine_set, min_replicas),)
     if not old_sets:
         return ()
-    if poll.parameters.repair:
+    if poll.parameters.kind is RunKind.REPAIR:
         return (_predict_for_repair(poll, pool, old_sets),)
     return _predict_for_rollout(poll, pool, old_sets)
 

@@ -93,7 +93,7 @@ def _find_pool_blocker(poll: Poll, pool_plan: PoolGatePlan) -> Finding | None:
         return None
     if look_up_rule(pool_plan.blocking_finding.rule).ends_run_once_available and is_any_unavailable(poll):
         return None  # this rule lets the run finish the current replacement first
-    is_retry = bool(poll.parameters.repair_machines)
+    is_retry = poll.parameters.kind is RunKind.RETRY
     if pool_plan.blocking_finding.rule == "stopped" and is_retry and replacements_to_finish(poll):
         return None  # a retry ends no stop, but it must not leave its own machine half replaced
 

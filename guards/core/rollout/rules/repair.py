@@ -90,7 +90,7 @@ def _is_left_to_its_health_check(poll: Poll, machine: Machine) -> bool:
 
 def removes_empty_workers(poll: Poll, step: Scope) -> bool:
     """Return whether this is a repair run that can still remove a worker without data, which needs no hooks."""
-    if not poll.parameters.repair:
+    if poll.parameters.kind is not RunKind.REPAIR:
         return False
 
     progress, limit = progress_and_timeout(poll, step)

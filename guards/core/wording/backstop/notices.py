@@ -63,6 +63,7 @@ from guards.core.wording.reports.certificates import describe_due_expiry
 from guards.core.wording.run.stop_pages import is_quiet_stop, is_whole_but_for_maintenance
 from guards.exits import Exit
 from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
+from guards.shared.runs import RunKind
 
 MAX_LEASE_SILENCE = timedelta(minutes=15)
 """How long a run may leave its Lease unchanged before it is reported. A live run writes it every 15 seconds."""
@@ -351,15 +352,8 @@ def _may_start_soon(poll: Poll, record: RequestRecord) -> bool:
 def _predict_next_run(poll: Poll, lease_state: LeaseState, pools: tuple[str, ...] = ()) -> _NextRun:
     """Evaluate preflight for a run that covers the work left, and acknowledges any failure of the last run."""
     needs_acknowledgement = any(check_last_run(poll, lease_state))
-    arguments = {
-        "acknowledge": needs_acknowledgement,
-        "repair": False,
-        "repair_machines": (),
-        "replace_machine": "",
-    }
-    next_poll = replace(
-        poll, parameters=poll.parameters.with_scope(scope_for_next_run(poll), pools).model_copy(update=arguments)
-    )
+    parameters = poll.parameters.for_run(RunKind.ORDINARY).with_scope(scope_for_next_run(poll), pools)
+    next_poll = replace(poll, parameters=parameters.model_copy(update={"acknowledge": needs_acknowledgement}))
     result = preflight(next_poll, lease_state, newer_run=None, holder=None)
     return _NextRun(next_poll, needs_acknowledgement, can_start=result.exit is Exit.DONE, findings=result.findings)
 

@@ -25,6 +25,7 @@ from guards.core.wording.remedies.replace_runs import removal_remedies
 from guards.core.wording.remedies.stopped_pools import stop_outlasts_commit
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
+from guards.shared.runs import RunKind
 from guards.shared.values import Ready
 
 
@@ -96,7 +97,7 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
         step = Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}")
         is_triggered = pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not stop_outlasts_commit(poll)
-        if is_triggered and not poll.parameters.repair:
+        if is_triggered and poll.parameters.kind is not RunKind.REPAIR:
             yield replace(new_run_remedy(None, step), start=Start.AUTOMATIC)
         else:
             yield new_run_remedy(run, step)

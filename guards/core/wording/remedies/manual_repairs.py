@@ -26,13 +26,14 @@ from guards.core.wording.remedies.replace_runs import removal_remedies
 from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
+from guards.shared.runs import RunKind
 
 
 def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
     """Yield manual repair instructions for broken machines that no controller removes by itself."""
     for finding in find_blocked_repairs(poll, active=bool(poll.parameters.workflow_name)):
         # A repair run reports by itself which machines to mark. Marking another one could get the run refused.
-        if poll.parameters.repair and finding.rule == "delete-machine":
+        if poll.parameters.kind is RunKind.REPAIR and finding.rule == "delete-machine":
             continue
         yield finding
     for machine in exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)):

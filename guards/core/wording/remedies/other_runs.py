@@ -27,18 +27,29 @@ from guards.core.wording.remedies.stopped_pools import stop_outlasts_commit, wit
 from guards.parameters import SCOPES, AutomaticRuns, BudgetScope, Scope
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.runs import RunKind
 
 
-def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
-    """Return the poll as a new run with these parameters would see it. It has no waits."""
+def simulate_next_run(
+    poll: Poll,
+    kind: RunKind | None = None,
+    *,
+    machine: str = "",
+    vouched_for: tuple[str, ...] = (),
+    **parameters: object,
+) -> Poll:
+    """Return the poll as a new run of this kind and with these parameters would see it. It has no waits.
+
+    Without a kind, that is an ordinary run, or the one that finishes the machine of this run's `--replace`.
+    """
     scope = Scope.WORKERS if poll.snapshot.control_plane_kind_error else Scope.ALL
-    defaults = {"scope": scope, "pools": (), "repair": False, "repair_machines": (), "acknowledge": False}
+    defaults = {"scope": scope, "pools": (), "acknowledge": False}
     if poll.parameters.serves_health_check:
         defaults["workflow_name"] = ""  # a person's repair run would take more than this one does
-    # The run after one with --replace finishes that machine, unless the caller asks for another kind of run.
-    named_machine = poll.run_state.named_machine
-    if parameters.keys() - {"scope"}:
-        defaults["replace_machine"], named_machine = "", None
+    named_machine = None
+    if kind is None and poll.parameters.kind is RunKind.REPLACE and not parameters.keys() - {"scope"}:
+        kind, machine, named_machine = RunKind.REPLACE, poll.parameters.replace_machine, poll.run_state.named_machine
+    of_kind = poll.parameters.for_run(kind or RunKind.ORDINARY, machine=machine, vouched_for=vouched_for)
 
     workflow = replace(
         poll.run_state.workflow,
@@ -65,7 +76,7 @@ def simulate_next_run(poll: Poll, **parameters: object) -> Poll:
         is_read_only=True,
         waits=(),
     )
-    next_parameters = poll.parameters.model_copy(update=defaults | parameters)
+    next_parameters = of_kind.model_copy(update=defaults | parameters)
     return Poll(poll.snapshot, run_state, next_parameters)
 
 

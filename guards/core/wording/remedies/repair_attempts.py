@@ -26,6 +26,7 @@ from guards.core.wording.phrases import join_machine_names
 from guards.core.wording.remedies.skipping import is_only_data_safeguard
 from guards.core.wording.remedies.stopped_pools import successor_note
 from guards.shared.messages.remedies import Remedy, Risk, Step, new_run_remedy
+from guards.shared.runs import RunKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +73,7 @@ def simulate_attempt(poll: Poll, attempt: RepairAttempt) -> tuple[Poll, Pool]:
     # The run must name each target that may hold a last copy. The open records are the evidence for that, so choose the
     # names before closing any record.
     named = tuple(target.name for target in attempt.targets if name_required_reason(poll, target))
-    parameters = poll.parameters.model_copy(update={"repair_machines": named})
+    parameters = poll.parameters.for_run(RunKind.REPAIR, vouched_for=named)
     snapshot = _without_records(snapshot, attempt.records_to_close)
     return replace(poll, snapshot=snapshot, parameters=parameters), pool
 

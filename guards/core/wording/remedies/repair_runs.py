@@ -33,6 +33,7 @@ from guards.core.wording.remedies.repair_attempts import (
 from guards.core.wording.remedies.replace_runs import find_replace_run
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
+from guards.shared.runs import RunKind
 
 _MAX_OFFERS = 3  # how many alternative repair runs the operator is shown
 _Targets = tuple[Machine, ...]  # the failed machines of one attempt: either all may have data, or none has
@@ -44,7 +45,7 @@ def suggest_repair_runs(poll: Poll) -> Iterator[Remedy]:
     An unfinished replacement can block the repair. The operator can close it by hand, but that skips its remaining
     checks and hooks, so it is tried only if nothing else works.
     """
-    simulated_poll = simulate_next_run(poll, repair=True, repair_after=DOWN_AFTER)
+    simulated_poll = simulate_next_run(poll, RunKind.REPAIR, repair_after=DOWN_AFTER)
     named_machines = poll.parameters.repair_machines
     failed_replacements = _failed_replacements(simulated_poll)
     attempts = _search_pools(simulated_poll, named_machines, to_close=())

@@ -17,6 +17,7 @@ from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy
+from guards.shared.runs import RunKind
 
 
 def removal_remedies(poll: Poll, machine: Machine, by_hand: Remedy, *, active: bool) -> Iterator[Remedy]:
@@ -49,7 +50,7 @@ def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     The word also stands in for a proof of other copies that the `storage` entries are known to lack.
     """
     with_word = (machine.name,)
-    word_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=with_word)
+    word_poll = simulate_next_run(poll, RunKind.REPLACE, machine=machine.name, vouched_for=with_word)
     failing_checks = _failing_checks(poll, machine)
     is_held = any(any(reasons_not_to_skip(word_poll, check, machine)) for check in failing_checks)
     if is_held and not replacements_in_the_way(poll, machine):
@@ -57,7 +58,7 @@ def find_replace_run(poll: Poll, machine: Machine) -> Poll | None:
     was_examined = machine.uid in poll.snapshot.probe_results.unproven_copies
     lacks_proof = was_examined and needs_proof(poll, machine) and unproven_copies(poll, machine)
     for vouched_for in (with_word,) if failing_checks or lacks_proof else ((), with_word):
-        run_poll = simulate_next_run(poll, replace_machine=machine.name, repair_machines=vouched_for)
+        run_poll = simulate_next_run(poll, RunKind.REPLACE, machine=machine.name, vouched_for=vouched_for)
         run_poll = replace(run_poll, run_state=note_named_machine(run_poll))
         pool = named_pool(run_poll)
         ignored_rule = "quorum" if _must_ask_etcd(run_poll, machine) else ""

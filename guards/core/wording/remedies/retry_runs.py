@@ -48,6 +48,7 @@ from guards.shared.durations import format_duration
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
 from guards.shared.preconditions import PER_MACHINE_RULES
+from guards.shared.runs import RunKind
 from guards.shared.storage import Disks
 from guards.shared.values import Ready
 
@@ -317,7 +318,7 @@ def _retry_run(poll: Poll, successor: Machine) -> AdvisedRun:
     names = [record.successor_name for record in retried_records(poll)]
     if successor.name not in names:
         names.append(successor.name)
-    return commands.submit_named_machines(simulate_next_run(poll, repair_machines=tuple(names)))
+    return commands.submit_named_machines(simulate_next_run(poll, RunKind.RETRY, vouched_for=tuple(names)))
 
 
 def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:

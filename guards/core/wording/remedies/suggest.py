@@ -54,6 +54,7 @@ from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import close_record_remedy
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, sort_by_risk
+from guards.shared.runs import RunKind
 
 _MAX_ADVISED_MACHINES = 2  # how many get their own remedies, which keeps a message within Argo's limit
 
@@ -96,7 +97,7 @@ def _assess_failures(poll: Poll, *, active: bool) -> _Assessment:
     only unavailable machines, and a run of the control plane alone.
     """
     over_budget = is_over_budget(poll)
-    repair_poll = simulate_next_run(poll, repair=True)
+    repair_poll = simulate_next_run(poll, RunKind.REPAIR)
     several_down = len(down_machines_with_data(repair_poll)) > 1
     repair_runs = offered_repair_runs(poll)
 
@@ -129,7 +130,13 @@ def offered_repair_runs(poll: Poll) -> list[Remedy]:
     would_widen = any(
         is_down(each, poll) for pool in poll.unnamed_pools for each in poll.snapshot.machines_in_pool(pool)
     )
-    if too_many_down or would_end_a_stop or would_widen or poll.parameters.repair or recorded_last_copies(poll):
+    if (
+        too_many_down
+        or would_end_a_stop
+        or would_widen
+        or poll.parameters.kind is RunKind.REPAIR
+        or recorded_last_copies(poll)
+    ):
         return list(suggest_repair_runs(poll))
     return _repairs_ahead_of_schedule(poll)
 
@@ -148,7 +155,9 @@ def _repairs_ahead_of_schedule(poll: Poll) -> list[Remedy]:
 
 def down_machine_remedies(poll: Poll) -> tuple[Remedy, ...]:
     """Return what an operator can do about a machine that is down while the active run waits."""
-    repairs = suggest_repair_runs(poll) if poll.parameters.enforce and not poll.parameters.repair else ()
+    repairs = (
+        suggest_repair_runs(poll) if poll.parameters.enforce and poll.parameters.kind is not RunKind.REPAIR else ()
+    )
     after_a_stop = [replace(run, first=(*run.first, stop_run_step(poll))) for run in repairs]
     return sort_by_risk((commands.inspect_machines_remedy(poll), *after_a_stop))
 

@@ -17,6 +17,7 @@ from guards.shared.argo.hooks import pool_name
 from guards.shared.canary import pool_key
 from guards.shared.messages.text import did_you_mean
 from guards.shared.preconditions import is_waived
+from guards.shared.runs import RunKind
 
 
 def unused_name_findings(poll: Poll) -> Iterator[Finding]:
@@ -39,7 +40,7 @@ def _why_not_replaced(poll: Poll, name: str) -> str:
     if machine not in poll.machines:
         return "it is not in this run's scope"
 
-    if poll.parameters.repair:
+    if poll.parameters.kind is RunKind.REPAIR:
         if machine.uid in damaged_uids(poll):
             return ""
         return "it is available, and a repair run removes no such machine"
