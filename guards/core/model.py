@@ -47,9 +47,7 @@ class Teardown:
     stage_since: datetime | None = None
     """The latest start of a stage that Cluster API has recorded. It records none for the infrastructure and after."""
     hook_annotations: tuple[str, ...] = ()  # those that hold the deletion at this stage
-    infrastructure_ref: Reference = _NO_REFERENCE
     bootstrap_ref: Reference = _NO_REFERENCE
-    provider_id: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,7 +65,9 @@ class MachineFacts:
 
     # provisioning and the host
     awaits_bootstrap_data: bool = False  # the bootstrap provider has yet to generate the configuration
+    infrastructure_ref: Reference = _NO_REFERENCE
     infrastructure_ready: bool
+    provider_id: str = ""  # empty unless it consists only of object names, which are safe in a command
     has_host: bool = True  # it has a providerID, an address or provisioned infrastructure, so a Node may be running
     server_name: str = ""  # the Sidero Server in the providerID; empty for another provider
     addresses: tuple[str, ...] = ()  # IP addresses, internal ones first, as Cluster API lists them

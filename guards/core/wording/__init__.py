@@ -8,6 +8,7 @@ Each part sits directly above the decisions that it describes, and the import co
 - `remedies/`: what an operator can do about a rollout that does not move, and which run would help.
 - `diagnoses/`: why one machine, permit or host is stuck.
 - `wiping`: the remedies that get a machine wiped, which are withheld if it may have a last copy.
+- `host_providers`: what each provider does with the host of a deleted Machine, and how to retire that host.
 - `commands` and `phrases`: the commands and the lists of names from which any rule builds a finding.
 
 `Finding` (`guards.core.verdict`), `Remedy` and the rule ids (`guards.shared.messages`) are data, and lie below.

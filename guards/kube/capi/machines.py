@@ -66,7 +66,7 @@ from guards.shared.naming import (
     SKIP_DRAIN,
     SKIP_REMEDIATION,
 )
-from guards.shared.values import Ready, Reference
+from guards.shared.values import Ready
 
 _FIRST_RECONCILE_GRACE = timedelta(minutes=1)
 """How long Cluster API may take to set a new Machine's initial conditions.
@@ -76,6 +76,8 @@ pause.
 """
 _MAX_DELETION_CHARS = 600  # kept from a deletion's message; that of a drain lists pods and budgets
 _TALOS_OS_IMAGE = re.compile(r"Talos \((v\d{1,4}\.\d{1,4}\.[-\w.]{1,60})\)")
+_PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]{0,252}(/[a-z0-9][a-z0-9.-]{0,252}){0,2}")
+"""A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
 
 _DNS_LABEL = r"[A-Za-z0-9]([-A-Za-z0-9]{0,61}[A-Za-z0-9])?"
 _HOST_NAME = re.compile(rf"(?=.{{1,253}}\Z){_DNS_LABEL}(\.{_DNS_LABEL})*")
@@ -92,7 +94,6 @@ class ParsedMachine(MachineFacts):
     health: MachineHealth | None  # from its v1beta2-style conditions; None if it has none
     legacy_health: MachineHealth | None  # only if it was read at v1beta1 and has no v1beta2-style conditions
     has_only_legacy_conditions: bool
-    infrastructure_ref: Reference
     labels: Mapping[str, str]
     control_plane_machine: ControlPlaneMachine | None = field(default=None, compare=False, repr=False)
     """The Machine as input for the control-plane adapter. None for a worker."""
@@ -117,6 +118,7 @@ def parse_machine(
     deleting_since = get_time(machine, "metadata", "deletionTimestamp")
     deleting_condition = get_condition(machine, conditions_path, "Deleting") if deleting_since else MISSING_CONDITION
     node_name = get_str(machine, "status", "nodeRef", "name")
+    provider_id = read_provider_id(machine)
     talos = _TALOS_OS_IMAGE.fullmatch(get_str(machine, "status", "nodeInfo", "osImage"))
     infrastructure_ready = _is_provisioned(machine, version) and not is_infrastructure_unready(machine, version)
 
@@ -174,7 +176,8 @@ def parse_machine(
         node_ready_status=node_ready.status,
         node_ready_since=node_ready.last_transition_at,
         has_host=has_host(machine, version),
-        server_name=_read_sidero_server(machine),
+        provider_id=provider_id,
+        server_name=_sidero_server(provider_id),
         was_never_available=was_never_available(machine, conditions_path),
         was_node_never_ready=_was_node_never_ready(
             machine, node_ready, was_updated=in_place_update.changed_at is not None
@@ -282,13 +285,16 @@ def _read_ip_addresses(machine: Object) -> Iterator[str]:
     return filter(is_ip, internal + external)
 
 
-def _read_sidero_server(machine: Object) -> str:
-    """Return the name of the Sidero Server in the Machine's providerID, or "".
+def read_provider_id(machine: Object) -> str:
+    """Return the Machine's providerID, or "" if it has anything but object names."""
+    provider_id = get_str(machine, "spec", "providerID")
+    return provider_id if _PROVIDER_ID.fullmatch(provider_id) else ""
 
-    Only a valid object name is accepted, because it ends up in commands that an operator will copy.
-    """
-    match = re.fullmatch(r"sidero://([a-z0-9][a-z0-9.-]{0,252})", get_str(machine, "spec", "providerID"))
-    return match[1] if match else ""
+
+def _sidero_server(provider_id: str) -> str:
+    """Return the name of the Sidero Server in the providerID, or ""."""
+    scheme, _, name = provider_id.partition("://")
+    return name if scheme == "sidero" and "/" not in name else ""
 
 
 def _addresses_of_type(machine: Object, address_type: str) -> list[str]:

@@ -5,7 +5,6 @@ then the infrastructure and bootstrap objects. The reason of the Deleting condit
 are Cluster API's own: annotations that hold the deletion until their owner removes them.
 """
 
-import re
 from datetime import timedelta
 
 from guards.core.model import Teardown
@@ -23,22 +22,17 @@ _HOOK_PREFIXES = {
 """The prefix of the annotations that hold a deletion, by the reason of the Deleting condition."""
 _STAGES = ("waitForPreDrainHook", "nodeDrain", "waitForNodeVolumeDetach", "waitForPreTerminateHook")
 """The stages whose start time is recorded in `status.deletion`."""
-_PROVIDER_ID = re.compile(r"[a-z0-9]+://[a-z0-9][a-z0-9.-]*(/[a-z0-9][a-z0-9.-]*)*")
-"""A providerID that consists only of object names, and so is safe in a command that an operator will copy."""
 
 
 def read_teardown(machine: Object, deleting: Condition) -> Teardown:
     """Return the state of the deletion of a Machine whose Deleting condition is `deleting`."""
     reason = deleting.reason if deleting.status is Ready.TRUE else ""
-    provider_id = get_str(machine, "spec", "providerID")
     stage_starts = [get_time(machine, "status", "deletion", f"{stage}StartTime") for stage in _STAGES]
     return Teardown(
         reason=reason,
         stage_since=max(filter(None, stage_starts), default=None),
         hook_annotations=_blocking_hooks(machine, reason),
-        infrastructure_ref=parse_reference(machine, "spec", "infrastructureRef"),
         bootstrap_ref=parse_reference(machine, "spec", "bootstrap", "configRef"),
-        provider_id=provider_id if _PROVIDER_ID.fullmatch(provider_id) else "",
     )
 
 

@@ -35,13 +35,16 @@ from guards.probes.bare_metal.consumers import make_host_claim, namespaced_name,
 from guards.probes.context import ProbeContext
 from guards.shared.labels import meets_host_requirement
 from guards.shared.messages.text import printable
+from guards.shared.naming import METAL3_PAUSED, RETIRED_HOST
 from guards.shared.values import Ready, Reference
 
 _MAX_REASON_CHARS = 60
-_PAUSED = "baremetalhost.metal3.io/paused"
 _DETACHED = "baremetalhost.metal3.io/detached"
-_EXCLUDING_ANNOTATIONS = (_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
-_PAUSED_WITH_CLUSTER = _PAUSED, "metal3.io/capm3"  # what Metal3 sets on a BareMetalHost while the Cluster is paused
+_EXCLUDING_ANNOTATIONS = (METAL3_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
+_PAUSED_WITH_CLUSTER = (
+    METAL3_PAUSED,
+    "metal3.io/capm3",
+)  # what Metal3 sets while the Cluster is paused
 _UNCLAIMED_HOST_STATES = {
     "available": HostState.FREE,
     "ready": HostState.FREE,
@@ -98,6 +101,7 @@ def read_inventory(context: ProbeContext, templates: Mapping[Pool, Object]) -> I
             state=_host_state(host_object, holder),
             machine_name=owner_machine_name(holder, namespace),
             power_problem=_power_problem(host_object),
+            is_retired=get_annotation(host_object, METAL3_PAUSED) == RETIRED_HOST,
         )
         hosts.append(host)
         candidates[name] = _describe_candidate(host_object, _future_reservation(context, holder, new_templates))
@@ -154,15 +158,23 @@ def _exclusion_reason(host: Object) -> HostProblem | None:
     for name in _EXCLUDING_ANNOTATIONS:
         value = get_annotation(host, name)
         if value is not None and (name, value) != _PAUSED_WITH_CLUSTER:
-            return HostProblem(f"has the annotation {name}", "remove the annotation", blocks_deletion=name == _PAUSED)
+            return HostProblem(
+                f"has the annotation {name}", "remove the annotation", blocks_deletion=name == METAL3_PAUSED
+            )
     return None
 
 
 def _host_state(host: Object, holder: Object) -> HostState:
     if _consumer(host):
         return HostState.RELEASING if is_deleting(holder) else HostState.TAKEN
+    if _is_detached(host):
+        return HostState.TAKEN
     provisioning_state = get_str(host, "status", "provisioning", "state")
     return _UNCLAIMED_HOST_STATES.get(provisioning_state, HostState.TAKEN)
+
+
+def _is_detached(host: Object) -> bool:
+    return get_annotation(host, _DETACHED) is not None or get_str(host, "status", "operationalStatus") == "detached"
 
 
 def _consumer(host: Object) -> Object:
@@ -180,7 +192,7 @@ def _power_problem(host: Object) -> HostProblem | None:
     can contain URLs with credentials, and changes between retries.
     """
     problem = partial(HostProblem, blocks_deletion=True)
-    if get_annotation(host, _DETACHED) is not None or get_str(host, "status", "operationalStatus") == "detached":
+    if _is_detached(host):
         return problem("is detached, so Metal3 does not manage its power", f"remove the annotation {_DETACHED}")
 
     error = get_str(host, "status", "errorType")

@@ -6,7 +6,8 @@ A new machine normally reuses the host of the one that it replaces. Three kinds 
 - `host-power`: the host cannot be power-cycled.
 - `host-contention`: a waiting machine of another pool may take the host.
 
-A fault fails the precondition if there are too few spare hosts, or if no spare host could make up for it.
+A fault fails the precondition if there are too few spare hosts, or if no spare host could make up for it. Once the
+host of a dead machine is retired, the deletion no longer depends on it, so a spare makes up for any fault.
 
 Each waiting machine is one `HostClaim`. Providers pick any free host, even one that another machine needs, so the
 simulation assumes the worst case for the pool that is being checked.
@@ -19,10 +20,14 @@ from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.preconditions.hosts import Host, HostClaim, HostProblem, HostState, Inventory
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.outcomes import PreconditionOutcome, Status
+from guards.core.wording.host_providers import DEAD_HOST_PAGE, may_have_dead_host
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.rules import RuleId
 from guards.shared.preconditions import is_waived
+
+_RETIRED = HostProblem("is retired", f"undo that if it is repaired ({DEAD_HOST_PAGE})")
+_UNIDENTIFIED = HostProblem("cannot be identified", "check its infrastructure machine", is_inconclusive=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +56,7 @@ class HostDemand:
     faults: tuple[HostFault, ...]
     lost_host_names: frozenset[str]  # freed, but with a fault that the user has not waived
     surplus: int  # the machines with a host, minus the replicas; negative while a replica waits for a host
-    unidentified_machines: tuple[Machine, ...]  # to be removed, but their host is not in the inventory
+    unidentified_machines: tuple[Machine, ...]  # working, and to be removed, but their host is not in the inventory
 
     @property
     def spares_needed(self) -> int:
@@ -122,6 +127,7 @@ def _report_faults(
     for fault in dict.fromkeys([*demand.faults, *shortage.certain, *shortage.possible]):
         fix = f"for {fault.host}, {fault.problem.fix}"
         if fault.problem.blocks_deletion:
+            fix += f", or retire it if it is dead and beyond repair ({DEAD_HOST_PAGE})"
             yield _fault_outcome(pool, fault, Status.FAILED, "the deletion of the Machine would not finish", fix)
         elif fault.problem.skips_wipe:
             consequence = "the successor would start with the old configuration"
@@ -167,19 +173,19 @@ def _compute_demand(snapshot: Snapshot, pool: Pool, inventory: Inventory, waiver
             hosted_names.add(machine.name)
 
     freed = []
+    faults = []
     unidentified = []  # these have a host, but the inventory does not say which
     for machine in machines_to_replace(snapshot, pool):
-        if machine.name in host_by_machine:
-            freed.append(host_by_machine[machine.name])
+        is_dead = may_have_dead_host(machine)
+        if host := host_by_machine.get(machine.name):
+            freed.append(host)
+            faults += _host_faults(host, misfits.get(host.name), is_dead=is_dead)
+        elif machine.name in hosted_names and is_dead:
+            unknown_host = Host("host", machine.name, HostState.TAKEN, machine.name)
+            faults.append(HostFault("host-match", unknown_host, _UNIDENTIFIED))
         elif machine.name in hosted_names:
             unidentified.append(machine)
 
-    faults = []
-    for host in freed:
-        if misfit := misfits.get(host.name):
-            faults.append(HostFault("host-match", host, misfit))
-        if host.power_problem:
-            faults.append(HostFault("host-power", host, host.power_problem))
     return HostDemand(
         pool=pool,
         usable_host_names=frozenset(host.name for host in inventory.hosts if host.name not in misfits),
@@ -189,6 +195,16 @@ def _compute_demand(snapshot: Snapshot, pool: Pool, inventory: Inventory, waiver
         surplus=len(hosted_names) - pool.replicas,
         unidentified_machines=tuple(unidentified),
     )
+
+
+def _host_faults(host: Host, misfit: HostProblem | None, *, is_dead: bool) -> Iterator[HostFault]:
+    if is_dead and host.is_retired:
+        yield HostFault("host-match", host, _RETIRED)
+        return
+    if misfit:
+        yield HostFault("host-match", host, misfit)
+    if host.power_problem:
+        yield HostFault("host-power", host, host.power_problem)
 
 
 def machines_to_replace(snapshot: Snapshot, pool: Pool) -> list[Machine]:

@@ -36,6 +36,7 @@ class Host:
     state: HostState
     machine_name: str = ""  # empty unless its Machine is in the Cluster's namespace
     power_problem: HostProblem | None = None  # why it cannot be power-cycled
+    is_retired: bool = False  # an operator has declared it lost, so its provider need not release it
     needs_reboot_to_wipe: bool = False  # the provider has no power management for it
     addresses: tuple[str, ...] = ()
 

@@ -70,7 +70,7 @@ def dying(version: str) -> dict[str, Any]:
 @BOTH
 def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> None:
     (parsed,) = assemble_snapshot(rows(version, dying(version)), NOW).machines
-    assert (parsed.teardown.reason, parsed.teardown.infrastructure_ref.name) == ("DrainingNode", "w-1-metal")
+    assert (parsed.teardown.reason, parsed.infrastructure_ref.name) == ("DrainingNode", "w-1-metal")
     assert (parsed,) == (
         Machine(
             name="w-1",
@@ -102,6 +102,7 @@ def test_all_fields_of_a_machine_are_parsed_into_the_snapshot(version: str) -> N
             was_never_available=True,
             was_node_never_ready=True,
             teardown=parsed.teardown,
+            infrastructure_ref=parsed.infrastructure_ref,
             node_ready_since=CREATED,
             remediation_requested_at=CREATED,
             remediation_blocked_reasons=(

@@ -16,7 +16,7 @@ from guards.parameters import Scope
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe
 from tests.support.core import builders
-from tests.support.hosts.cases import CASES, Case
+from tests.support.hosts.cases import CASES, POWER_FAILURE, Case, annotated, edit, spare
 from tests.support.hosts.racks import NEW, NOW, PASSWORD, Metal3, Rack, Sidero
 from workflows.plan.preconditions import evaluate_preconditions
 
@@ -77,6 +77,76 @@ def test_hosts_precondition_tells_usable_sidero_and_metal3_hosts_from_unusable_o
     for change in case.changes:
         change(rack)
     case.verify(evaluate(Api(rack)))
+
+
+RETIRED = annotated("w-1", "baremetalhost.metal3.io/paused", "lost")
+WITHDRAWN = edit("w-1", "spec", accepted=False)
+NO_ANSWER = edit("w-1", "status", ready=False, power="unknown")
+
+
+def gone(rack: Rack) -> None:
+    rack.objects.remove(rack.hosts["w-1"])
+
+
+def unmet(kind: type[Rack], *changes: Callable, is_dead: bool = True, waive: str = "") -> set[str]:
+    """Return what holds w-1, which is the only machine to replace."""
+    rack = rack_of(kind)
+    for change in changes:
+        change(rack)
+    named = (builders.down if is_dead else builders.machine)("w-1", outdated_reasons=("named",))
+    others = [replace(each, outdated_reasons=()) for each in SNAPSHOT.machines if each.name != "w-1"]
+    parameters = builders.parameters(waive=waive)
+    probed = Prober(Api(rack), parameters, [Probe.HOSTS]).with_results(replace(SNAPSHOT, machines=(*others, named)))
+    return {each.key for each in probed.probe_results.outcomes_by_probe[Probe.HOSTS] if each.is_unmet(parameters.waive)}
+
+
+@pytest.mark.parametrize("kind", [Sidero, Metal3])
+def test_dead_machine_whose_host_is_repaired_needs_no_spare(kind: type[Rack]) -> None:
+    assert unmet(kind) == set()
+
+
+@pytest.mark.parametrize(
+    ("kind", "changes"),
+    [
+        (Sidero, [NO_ANSWER]),
+        (Sidero, [NO_ANSWER, WITHDRAWN]),
+        (Sidero, [edit("w-1", "spec", cordoned=True)]),
+        (Sidero, [gone]),
+        (Metal3, [RETIRED]),
+        (Metal3, [RETIRED, POWER_FAILURE]),
+        (Metal3, [gone]),
+    ],
+)
+def test_dead_machine_whose_host_is_lost_goes_if_and_only_if_a_spare_is_free(kind: type[Rack], changes: list) -> None:
+    assert unmet(kind, *changes)
+    assert unmet(kind, *changes, spare) == set()
+
+
+@pytest.mark.parametrize("change", [POWER_FAILURE, annotated("w-1", "baremetalhost.metal3.io/paused")])
+def test_spare_does_not_help_while_metal3_would_wait_for_the_dead_host(change: Callable) -> None:
+    assert unmet(Metal3, change, spare)
+
+
+@pytest.mark.parametrize("change", [RETIRED, gone])
+def test_spare_does_not_excuse_the_host_of_a_working_machine(change: Callable) -> None:
+    assert unmet(Metal3, change, spare, is_dead=False) == {"host-match/w-1"}
+
+
+@pytest.mark.parametrize("waive", ["", "host-power"])
+@pytest.mark.parametrize(
+    ("kind", "lost", "retired_spare"),
+    [
+        (Sidero, WITHDRAWN, edit("spare", "spec", cordoned=True)),
+        (Sidero, WITHDRAWN, edit("spare", "spec", accepted=False)),
+        (Sidero, WITHDRAWN, lambda rack: rack.any["serversAvailable"].clear()),
+        (Metal3, RETIRED, annotated("spare", "baremetalhost.metal3.io/paused", "lost")),
+        (Metal3, RETIRED, annotated("spare", "baremetalhost.metal3.io/detached")),
+        (Metal3, RETIRED, annotated("spare", "capm3.metal3.io/unhealthy")),
+        (Metal3, RETIRED, edit("spare", "spec", consumerRef={"kind": "Metal3Machine", "name": "gone"})),
+    ],
+)
+def test_retired_host_is_no_spare(kind: type[Rack], lost: Callable, retired_spare: Callable, waive: str) -> None:
+    assert unmet(kind, lost, spare, retired_spare, waive=waive) == {"host-match/w-1"}
 
 
 @pytest.mark.parametrize(("kind", "requests"), [(Sidero, 7), (Metal3, 4)])

@@ -10,7 +10,9 @@ from guards.core.verdict import Finding
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.kube.capi.conditions import CONDITIONS_PATH, get_condition
+from guards.kube.capi.machines import read_provider_id
 from guards.kube.capi.teardown import read_teardown
+from guards.kube.capi.templates import parse_reference
 from guards.shared.messages.remedies import Remedy, Risk
 from tests.support.core.builders import after
 from tests.support.gate.polls import make_poll
@@ -42,6 +44,8 @@ def deleting(
         item["status"]["deletion"] = {key: f"{at:%FT%TZ}" for key, at in starts.items()}
     facts = {
         "deleting_since": after(-seconds),
+        "infrastructure_ref": parse_reference(item, "spec", "infrastructureRef"),
+        "provider_id": read_provider_id(item),
         "teardown": read_teardown(item, get_condition(item, CONDITIONS_PATH["v1beta2"], "Deleting")),
     }
     poll = make_poll(**options)
