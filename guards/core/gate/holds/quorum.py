@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import find_other_member_permit
-from guards.core.gate.machines.etcd_evidence import objections_of_members, runs_talos
+from guards.core.gate.machines.etcd_evidence import are_peers_running, objections_of_members, runs_talos
 from guards.core.gate.machines.health import is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
@@ -35,11 +35,14 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
     # While the target is down, etcd as a whole is unhealthy. Some providers report each member, and so can tell
     # that all the others are healthy. Talos machines must say so themselves.
     is_expendable = target.name in (pool.etcd_safe_to_remove_names or ())
+    may_be_the_cause = removal.takes_only_unavailable and not is_ready(target)
     if _needs_answers(request):
         objections = list(objections_of_members(poll, target))
         yield from objections
         is_expendable = not objections
-    etcd_can_spare_it = is_expendable and removal.takes_only_unavailable and not is_ready(target)
+        # A Talos Node stays Ready without its etcd. If all others are sound, the provider complains of this one.
+        may_be_the_cause |= bool(removal.permit.go_ahead_of) and are_peers_running(poll, target)
+    etcd_can_spare_it = is_expendable and may_be_the_cause
     if not target.node_name and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")
     if not is_ready(target) and not removal.takes_only_unavailable:
@@ -57,14 +60,16 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
 def _needs_answers(request: PermitRequest) -> bool:
     """Return whether the permit depends on what the other members say.
 
-    A health check's permit always does. A rollout asks them about an outdated machine that the provider tries to
-    remediate. If it cannot, that machine goes like any other: only while the provider reports etcd as healthy.
+    A go-ahead on Talos and a health check's permit always do. A run also asks them about the machine of `--replace`,
+    and about an outdated one that the provider tries to remediate. If it cannot, that machine gets its permit like
+    any other: only while the provider reports etcd as healthy.
     """
     poll = request.poll
     (target,) = request.removal.machines
-    if target.name == poll.parameters.replace_machine:
+    if request.removal.permit.go_ahead_of:
         return runs_talos(request.pool)
     if request.removal.is_for_health_check:
         return True
     can_ask = poll.snapshot.etcd_answers is not None and not poll.snapshot.talos_access_problem
-    return can_ask and target.is_remediation_due and bool(target.outdated_reasons)
+    is_remediated = target.is_remediation_due and bool(target.outdated_reasons)
+    return can_ask and (is_remediated or target.name == poll.parameters.replace_machine)

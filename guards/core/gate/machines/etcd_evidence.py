@@ -11,7 +11,7 @@ whole, which a dead member spoils, and is content with a bare quorum among the o
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.evidence import EtcdView, TalosAnswers
+from guards.core.evidence import EtcdView, TalosAnswer, TalosAnswers
 from guards.core.gate.machines.quorum import find_member, find_quorum_risks, quorum_size
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
@@ -52,9 +52,22 @@ def objections_of_members(poll: Poll, target: Machine) -> Iterator[Finding]:
     if answers is None or not answers.etcd:
         yield Finding("quorum", poll.snapshot.talos_access_problem or "waiting for etcd's members to answer")
         return
-    risks = find_quorum_risks(target, _peers(poll, target), answers.etcd, answers.machines)
+    risks = find_quorum_risks(
+        target, _peers(poll, target), answers.etcd, answers.machines, may_be_joining=_is_named(poll, target)
+    )
     for risk in sorted(risks, key=lambda risk: risk.rule != "Q-silent"):  # a silent member explains the other risks
         yield Finding("quorum", risk.text)
+
+
+def _is_named(poll: Poll, target: Machine) -> bool:
+    return target.name == poll.parameters.replace_machine
+
+
+def are_peers_running(poll: Poll, target: Machine) -> bool:
+    """Return whether Talos on every other control-plane machine reports its services as healthy."""
+    answers = current_answers(poll)
+    reports = [answers.machines.get(peer.uid) for peer in _peers(poll, target)] if answers else []
+    return bool(reports) and all(isinstance(report, TalosAnswer) and report.ready for report in reports)
 
 
 def member_id_of(poll: Poll, target: Machine) -> str:

@@ -28,7 +28,12 @@ def quorum_size(voters: int) -> int:
 
 
 def find_quorum_risks(
-    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = _NO_ANSWERS
+    target: Machine,
+    peers: Sequence[Machine],
+    etcd: EtcdViewsByUid,
+    answers: AnswersByUid = _NO_ANSWERS,
+    *,
+    may_be_joining: bool = False,
 ) -> list[Finding]:
     """Return the reasons why rebooting or deleting `target` could cost etcd its quorum. Empty if it is safe.
 
@@ -37,10 +42,13 @@ def find_quorum_risks(
 
     The same test works for a reboot and for a delete. A delete also removes the etcd member, but a smaller etcd cluster
     never needs a larger quorum.
+
+    With `may_be_joining`, the target's own member may be a learner or not have started. A person has given it up.
     """
     if not peers:
         return [Finding("Q-others", f"etcd: {target.name} is the only control-plane machine")]
-    if problems := list(_peer_problems(peers, etcd)):
+    own_member = find_member(target, peers, etcd, answers) if may_be_joining else None
+    if problems := list(_peer_problems(peers, etcd, [own_member] if own_member else [])):
         return problems
 
     matches = _match_reported_members(target, peers, etcd, answers)
@@ -50,7 +58,7 @@ def find_quorum_risks(
     # By now, every member except the target's is known to be healthy.
     voter_count = matches.voter_count
     remaining_count = voter_count
-    if target.uid in matches.members_by_machine_uid:
+    if (member := matches.members_by_machine_uid.get(target.uid)) and not member.is_learner:
         remaining_count -= 1
     if voter_count < 2 or remaining_count < quorum_size(voter_count):
         return [Finding("Q-voters", f"etcd has {voter_count} voting members: without {target.name} there is no quorum")]
@@ -61,35 +69,47 @@ def is_etcd_member(
     target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid = _NO_ANSWERS
 ) -> bool | None:
     """Return whether the target is an etcd member, or None if the member lists are inconclusive."""
-    members = _certain_members(target, peers, etcd, answers)
+    members = _certain_members(target, peers, etcd, answers, excused=())
     return None if members is None else target.uid in members
 
 
 def find_member(
     target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
 ) -> EtcdMemberInfo | None:
-    """Return the target's etcd member. None if it has none, or if the member lists are inconclusive."""
-    return (_certain_members(target, peers, etcd, answers) or {}).get(target.uid)
+    """Return the target's etcd member, even one that is still joining. None if it has none, or if that is uncertain."""
+    views = [view for peer in peers if isinstance(view := etcd.get(peer.uid), EtcdView)]
+    peer_ids = {view.member_id for view in views}
+    unclaimed = [member for view in views for member in view.members if member.id not in peer_ids]
+    return (_certain_members(target, peers, etcd, answers, excused=unclaimed) or {}).get(target.uid)
 
 
 def _certain_members(
-    target: Machine, peers: Sequence[Machine], etcd: EtcdViewsByUid, answers: AnswersByUid
+    target: Machine,
+    peers: Sequence[Machine],
+    etcd: EtcdViewsByUid,
+    answers: AnswersByUid,
+    excused: Sequence[EtcdMemberInfo],
 ) -> Mapping[str, EtcdMemberInfo] | None:
-    if not peers or any(_peer_problems(peers, etcd)):
+    if not peers or any(_peer_problems(peers, etcd, excused)):
         return None
     matches = _match_reported_members(target, peers, etcd, answers)
     return None if matches.ambiguity_reasons else matches.members_by_machine_uid
 
 
-def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[Finding]:
-    """Yield findings unless all these machines are healthy etcd voters that agree on the members and the leader."""
+def _peer_problems(
+    peers: Sequence[Machine], etcd: EtcdViewsByUid, excused: Sequence[EtcdMemberInfo]
+) -> Iterator[Finding]:
+    """Yield findings unless all these machines are healthy etcd voters that agree on the members and the leader.
+
+    Every member that they list must have joined, except those in `excused`.
+    """
     views = []
     for machine in peers:
         view = etcd.get(machine.uid)
         subject = f"etcd on {machine.name}"
         if isinstance(view, EtcdView):
             views.append(view)
-            yield from _member_problems(subject, view)
+            yield from _member_problems(subject, view, excused)
         else:
             reason = view.message if view else "it was not queried"
             yield Finding("Q-silent", f"{subject} does not answer: {reason}")
@@ -100,10 +120,11 @@ def _peer_problems(peers: Sequence[Machine], etcd: EtcdViewsByUid) -> Iterator[F
         yield Finding("Q-leader", f"etcd: the members of {join_machine_names(peers)} follow different leaders")
 
 
-def _member_problems(subject: str, view: EtcdView) -> Iterator[Finding]:
+def _member_problems(subject: str, view: EtcdView, excused: Sequence[EtcdMemberInfo]) -> Iterator[Finding]:
     """Yield what is wrong in one member's view of etcd: a learner, no leader, an alarm or an error."""
     for member in view.members:
-        if member.is_learner or not member.hostname:  # a member has no name until it has started
+        is_joining = member.is_learner or not member.hostname  # a member has no name until it has started
+        if is_joining and member not in excused:
             name = member.hostname or hex(member.id)
             yield Finding("Q-learner", f"{subject}: member {name} is not a voting member yet")
 
@@ -214,7 +235,7 @@ def _find_shared_hostnames(identities: Sequence[_Identity]) -> Iterator[str]:
 def _find_contradictions(owner: _Identity, member: EtcdMemberInfo, identities: Sequence[_Identity]) -> Iterator[str]:
     """Yield the reasons to doubt that the member belongs to its supposed owner."""
     machine = owner.machine
-    if not owner.has_name(member.hostname):
+    if member.hostname and not owner.has_name(member.hostname):  # until it has started, only its URL identifies it
         hostnames = ", ".join(sorted(owner.hostnames)) or "no name yet"
         yield f"{_describe_member(member)} cannot be matched to {machine.name} ({hostnames})"
 
