@@ -1,7 +1,7 @@
 """The types in which every storage system reports where its data is, and the functions that ask a system.
 
 `copies_of` is called before a permit, to learn which Nodes must not be removed. `find_wipe_losses` is called later,
-before a host whose Machine is gone is rebooted to be wiped. `find_unproven_copies` is called for a dead worker.
+before a host whose Machine is gone is rebooted to be wiped. `find_unproven_copies` is called for a faulty machine.
 """
 
 from dataclasses import dataclass
@@ -97,15 +97,21 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> lis
 
 @dataclass(frozen=True, slots=True)
 class DeadNode:
-    """A worker's Node that is not Ready."""
+    """The Node of a machine that is to go although its storage is unhealthy."""
 
     name: str
     down_for: timedelta
     """A duration, because the management cluster that has seen the failure has a clock of its own."""
+    is_up: bool = False
+    """Whether the Node is Ready, as with a failed disk. No status then shows its failure, and its other copies work.
+
+    A volume that has a working copy there must have all its copies elsewhere. Otherwise the fault is another Node's,
+    and the removal would take a second copy away.
+    """
 
     def is_noticed(self, evidence_age: timedelta = timedelta(0)) -> bool:
         """Return whether evidence of this age is recent enough to reflect the failure."""
-        return self.down_for - max(evidence_age, timedelta(0)) >= TIME_TO_NOTICE
+        return self.is_up or self.down_for - max(evidence_age, timedelta(0)) >= TIME_TO_NOTICE
 
     def as_wipe(self, now: datetime) -> HostWipe:
         """Return the wipe of this Node alone, as if its removal had begun with the failure."""

@@ -1,7 +1,7 @@
 """What LINSTOR cannot prove about the volumes and snapshots on a dead Node.
 
 LINSTOR's status has no timestamps. It is newer than the failure if it shows the failure: the Node's satellite is
-offline, and no replica elsewhere reports a connection to it.
+offline, and no replica elsewhere reports a connection to it. A Node that is up reports its own replicas.
 """
 
 from collections.abc import Iterator
@@ -26,18 +26,22 @@ def find_unproven_copies(dead: DeadNode, entry: StorageEntry, reader: Client) ->
     last_copies = (*holds.find_volume_holds(state), *holds.find_snapshot_holds(state, read_snapshots(reader, state)))
     yield from (hold for hold in last_copies if hold.node_name == dead.name)
     for volume in state.volumes:
-        if doubt := _describe_doubt(state, volume, dead.name):
+        if doubt := _describe_doubt(state, volume, dead):
             inspect = holds.inspect_replicas_remedy(state, volume)
             yield NodeHold(dead.name, volume.name, f"{volume} {doubt}", remedies=(inspect,))
 
 
-def _describe_doubt(state: LinstorState, volume: Volume, node_name: str) -> str:
+def _describe_doubt(state: LinstorState, volume: Volume, dead: DeadNode) -> str:
     """Return why the status of a volume with a disk on the dead Node is no evidence, or "" if it is."""
-    if not any(replica.node.name == node_name for replica in volume.diskful_replicas):
+    if not any(replica.node.name == dead.name for replica in volume.diskful_replicas):
         return ""
     if state.is_from_metrics:
         return "has unknown connections and snapshots, because only metrics can be read with apiTLS"
-    looks_connected = any(node_name in copy.connected_peer_names for copy in volume.complete_replicas)
-    if state.nodes[node_name].online or looks_connected:
+    if dead.is_up:
+        copies = [copy.node.name for copy in volume.complete_replicas]
+        is_needed = dead.name in copies and len(copies) < volume.desired_copies
+        return "has an up-to-date copy here, and lacks one on another Node" if is_needed else ""
+    looks_connected = any(dead.name in copy.connected_peer_names for copy in volume.complete_replicas)
+    if state.nodes[dead.name].online or looks_connected:
         return "has a status from before the failure"
     return ""

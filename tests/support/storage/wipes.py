@@ -17,7 +17,9 @@ def lost(entry: StorageEntry, reader: Client, node: str, *also_leaving: str) -> 
     ]
 
 
-def unproven(entry: StorageEntry, reader: Client, node: str, down_seconds: int = 600) -> list[str]:
-    """Return the names of what is not proven to have another copy, while the Node is dead."""
-    holds = find_unproven_copies(DeadNode(node, timedelta(seconds=down_seconds)), entry, reader)
+def unproven(
+    entry: StorageEntry, reader: Client, node: str, down_seconds: int = 600, *, is_up: bool = False
+) -> list[str]:
+    """Return the names of what is not proven to have another copy, while the Node is dead, or else up."""
+    holds = find_unproven_copies(DeadNode(node, timedelta(seconds=down_seconds), is_up=is_up), entry, reader)
     return sorted({hold.waiver_name for hold in holds})

@@ -53,3 +53,21 @@ def test_no_precondition_holds_a_proven_node_and_its_instance_is_destroyed() -> 
         "pg-3",
         "pg-3-wal",
     ]
+
+
+@pytest.mark.parametrize("entry", [WIPED, KEPT])
+@pytest.mark.parametrize(
+    ("nodes", "failed", "expected"),
+    [
+        pytest.param(("w2", "w1"), "pg-2", [], id="its replica has failed"),
+        pytest.param(("w1", "w2"), "", [], id="its primary works"),
+        pytest.param(("w1", "w2"), "pg-1", ["db/pg-1"], id="its primary has failed"),
+        pytest.param(("w2", "w1", "w3"), "pg-3", ["db/pg"], id="a replica elsewhere has failed"),
+        pytest.param(("w1", "w1"), "", ["db/pg-1", "db/pg-2"], id="it has every copy"),
+    ],
+)
+def test_ready_node_is_proven_only_by_ready_instances_on_the_others(entry, nodes, failed, expected) -> None:
+    world = World().cluster(*nodes)
+    if failed:
+        world.objects["pods", failed]["status"] |= ready(False)
+    assert unproven(entry, world.call("w1", entry).reader, "w1", is_up=True) == expected

@@ -48,3 +48,20 @@ def test_forgotten_node_may_have_whatever_lacks_a_copy(linstor, client):
     assert unproven(WIPED, client, "a") == []
     linstor.volumes["db"].replicas["b"].states = ["Diskless"]
     assert unproven(WIPED, client, "a") == ["apps/db"]
+
+
+@pytest.mark.parametrize("entry", [WIPED, KEPT])
+@pytest.mark.parametrize(
+    ("states", "expected"),
+    [
+        pytest.param({}, [], id="no disk"),
+        pytest.param({"a": "Diskless"}, [], id="its disk"),
+        pytest.param({"b": "Diskless"}, ["apps/three"], id="a disk elsewhere"),
+        pytest.param({"a": "Diskless", "b": "Diskless", "c": "Inconsistent"}, ["apps/three"], id="every disk"),
+    ],
+)
+def test_ready_node_is_proven_only_by_good_copies_on_the_others(linstor, client, entry, states, expected):
+    linstor.volume("three", "a", "b", "c")
+    for node, state in states.items():
+        linstor.volumes["three"].replicas[node].states = [state]
+    assert unproven(entry, client, "a", is_up=True) == expected

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.shared.storage import Disks
-from tests.guards.storage.longhorn.world import World
+from tests.guards.storage.longhorn.world import DEFAULT, FAST, World
 from tests.support.storage.wipes import unproven
 
 
@@ -52,3 +52,24 @@ def test_no_precondition_holds_a_proven_node_and_its_replicas_are_replaced() -> 
     assert {hold.node_name for hold in world.copies().node_holds} == {"w2"}
     world.discard(world.replace("w4"))
     assert (list(world.replicas), "w1" in world.nodes, len(world.disks("w4"))) == (["data-w2"], False, 1)
+
+
+def fail_disk(world: World, node: str) -> None:
+    del world.media[node][DEFAULT]
+    world.reconcile()
+
+
+@pytest.mark.parametrize("disks", Disks)
+def test_ready_node_is_proven_only_by_good_replicas_on_the_others(disks: Disks) -> None:
+    world = World(disks)
+    world.add_disk("w1", FAST)
+    world.volume("on-the-failed-disk", "w1", "w2", "w3")
+    world.volume("on-a-good-disk", "w2", "w3", numberOfReplicas=3)
+    world.replica("on-a-good-disk", "w1", FAST)
+    fail_disk(world, "w1")
+    assert unproven(world.entry, world.call().reader, "w1", is_up=True) == []
+
+    world.volume("twice-here", "w1", path=FAST, numberOfReplicas=2)
+    world.replica("twice-here", "w1", FAST, name="second")
+    fail_disk(world, "w3")
+    assert unproven(world.entry, world.call().reader, "w1", is_up=True) == ["app/on-a-good-disk", "app/twice-here"]

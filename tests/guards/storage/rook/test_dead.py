@@ -74,3 +74,37 @@ def test_inactive_lost_or_unknown_data_is_unproven(code):
 
 def test_daemons_that_are_down_on_a_second_host_cost_the_proof():
     assert doubts(three_hosts(down="ab")) == ["rook-ceph-mon"]
+
+
+def with_a_failed_disk(*failed: str, pool=THREE, codes=("OSD_DOWN", "PG_DEGRADED")) -> Scripted:
+    """Every Node is Ready. Node `a` has the OSDs 0 and 3, and the pods of the OSDs in `failed` crash."""
+    rook = three_hosts(pool, down="", codes=codes)
+    rook.objects["Deployment"].append(osd_deployment(3, "uuid-3", "a.lab"))
+    rook.objects["Pod"] = [TOOLS, *(daemon("mon", node, node, "Running") for node in "abc")]
+    for number, node in zip("0123", "abca", strict=True):
+        rook.objects["Pod"].append(daemon("osd", number, node, "Unknown" if number in failed else "Running"))
+    return rook
+
+
+@pytest.mark.parametrize("disks", Disks)
+@pytest.mark.parametrize(
+    ("rook", "expected"),
+    [
+        pytest.param(with_a_failed_disk("0"), [], id="one of its disks"),
+        pytest.param(with_a_failed_disk("0", "3"), [], id="all of its disks"),
+        pytest.param(with_a_failed_disk(codes=()), [], id="no disk"),
+        pytest.param(with_a_failed_disk("1"), ["rook-ceph-osd"], id="a disk elsewhere"),
+        pytest.param(with_a_failed_disk("0", "1"), ["rook-ceph-osd"], id="one here and one elsewhere"),
+        pytest.param(with_a_failed_disk(codes=["PG_DEGRADED"]), ["rook-ceph-osd"], id="a rebuild elsewhere"),
+        pytest.param(with_a_failed_disk("0", pool=ONE), ["data"], id="only its own copy"),
+        pytest.param(with_a_failed_disk("0", codes=["PG_DAMAGED"]), ["ceph"], id="damage"),
+    ],
+)
+def test_ready_node_is_proven_only_by_good_copies_on_the_others(disks, rook, expected):
+    names = unproven(rook.call(disks).entry, rook, "a", down_seconds=0, is_up=True)
+    assert names == [f"{NAMESPACE}/{name}" for name in expected]
+
+
+def test_ready_node_needs_a_current_status_too():
+    rook = three_hosts(down="", codes=(), age=120)
+    assert unproven(rook.call().entry, rook, "a", is_up=True) == [f"{NAMESPACE}/ceph"]
