@@ -405,6 +405,11 @@ quorum-hold:
 required-condition:
   means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
   do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
+stray-node:
+  means: A Node has belonged to no Machine for five minutes, for example because a replaced host has started its old installation again. It
+    holds nothing, and is seen only in a connected cluster.
+  do: Cordon it, and [find out what it is](repair.md#a-node-without-a-machine). **It may have the last copy of some data, or an etcd member.**
+    If Cluster API never managed it, waive `stray-node/NODE`.
 expiring:
   means: A Talos credential, a certificate in a workload cluster's kubeconfig, or the certificates of a control-plane machine expire within
     14 days, or have expired.

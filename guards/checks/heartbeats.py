@@ -22,7 +22,7 @@ from guards.core.heartbeats import (
 )
 from guards.kube.access import ANY_LABELS, LEASE
 from guards.kube.errors import KubeError
-from guards.kube.fields import get_int, get_str, require_str, spec_changed_at
+from guards.kube.fields import get_int, get_list, get_str, get_time, require_str, spec_changed_at
 from guards.kube.ports import Clock, Object
 from guards.shared.messages.text import printable
 from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET
@@ -53,11 +53,14 @@ def list_leases(workload: WorkloadCluster) -> list[NodeLease]:
 def parse_node_lease(lease: Object, server_time: datetime) -> NodeLease:
     """Parse a Node's Lease. Its age is measured on the API server's clock, because the kubelet's may be wrong."""
     written_at = spec_changed_at(lease)
+    # A kubelet whose Node has been deleted creates its Lease again, without an owner.
+    has_node = any(get_str(owner, "kind") == "Node" for owner in get_list(lease, "metadata", "ownerReferences"))
     return NodeLease(
         node_name=require_str(lease, "metadata", "name"),
         raw_renew_time=get_str(lease, "spec", "renewTime"),
         duration=timedelta(seconds=get_int(lease, "spec", "leaseDurationSeconds") or _DEFAULT_LEASE_SECONDS),
         age=server_time - written_at if written_at else None,
+        node_registered_at=get_time(lease, "metadata", "creationTimestamp") if has_node else None,
     )
 
 

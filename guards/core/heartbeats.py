@@ -30,6 +30,7 @@ class NodeLease:
     raw_renew_time: str  # only compared with itself, because the kubelet's clock can be wrong
     duration: timedelta
     age: timedelta | None = None  # since the last renewal, by the API servers' clocks; None if they recorded none
+    node_registered_at: datetime | None = None  # when the Lease was created; None if no Node owns it
 
 
 class HeartbeatStatus(Enum):

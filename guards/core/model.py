@@ -428,6 +428,7 @@ class Snapshot(Memoizing):
     pools: tuple[Pool, ...]
     machines: tuple[Machine, ...]
     notes: tuple[str, ...] = ()  # information that does not concern a single machine, such as "read at v1beta1: …"
+    exempt_node_names: tuple[str, ...] = ()  # of the exempt workers, which `machines` omits
     machine_health_checks: tuple[MachineHealthCheck, ...] = ()
     server_clock_offset: timedelta = timedelta(0)
     """How far the API server's clock is ahead of `taken_at`. Add it to `taken_at` to compare with server timestamps."""

@@ -61,7 +61,7 @@ It is not a `Probe`, because the workloads are read in the background.
 """
 NODE_TEST_ENTRY = "nodeTest"
 """The entry that enables `preconditions.nodeTest`, whose results are read with the workloads."""
-_WAIVABLE_RULES = (*PRECONDITION_RULES, "workload")
+_WAIVABLE_RULES = (*PRECONDITION_RULES, "workload", "stray-node")
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,7 @@ from guards.core.request_record import RequestRecord
 from guards.core.requests.limits import with_limits
 from guards.core.requests.next_start import StartFacts
 from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import RunState
 from guards.flags import BadInput, read_parameters
@@ -68,6 +69,7 @@ class SituationReader:
     run_name: str = ""  # the Workflow to report on; if empty, the Cluster's latest run
     rate_limiters: tuple[RateLimiter, ...] = ()
     mode: DetectedMode = field(default_factory=DetectedMode)
+    finds_stray_nodes: bool = False  # it reads the Node Leases even if no rollout is pending
     _policy_verified_at: datetime | None = None  # None unless the latest dry run has shown the policy to be active
     _run_state: RunState | None = None  # after the previous poll
     _request_record: RequestRecord = field(default_factory=RequestRecord)  # as of the latest call of `read_lease`
@@ -182,8 +184,10 @@ class SituationReader:
         return HeartbeatReader(self.cluster, self.run_namespace)
 
     def with_heartbeats(self, snapshot: Snapshot) -> Snapshot:
-        """Add the heartbeats of a gated cluster, while a rollout is pending."""
-        if snapshot.gate is None or not any(machine.outdated_reasons for machine in snapshot.machines):
+        """Add the heartbeats of a gated cluster, while a rollout is pending or to find the stray Nodes."""
+        is_pending = any(machine.outdated_reasons for machine in snapshot.machines)
+        lists_nodes = self.finds_stray_nodes and not is_cluster_unreachable(snapshot)
+        if not (lists_nodes or (is_pending and snapshot.gate is not None)):
             return snapshot
         return replace(snapshot, heartbeats=self._heartbeat_reader.read(snapshot))
 

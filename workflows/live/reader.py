@@ -16,7 +16,9 @@ RUN_ONLY_PARAMETERS = tuple(
 )
 
 
-def create_reader(client: Client, target: Target, name: str = "") -> SituationReader:
+def create_reader(
+    client: Client, target: Target, name: str = "", *, finds_stray_nodes: bool = False
+) -> SituationReader:
     """Return a reader for the target cluster. `name` selects one run; if it is empty, the latest is used."""
     # These imports are deferred, so that `--help` and the offline commands start quickly.
     from guards.kube.capi.observe import Observer
@@ -36,4 +38,5 @@ def create_reader(client: Client, target: Target, name: str = "") -> SituationRe
         run_name=name,
         rate_limiters=(client.read_limiter, poller.observer.rate_limiter),
         mode=mode,
+        finds_stray_nodes=finds_stray_nodes,
     )

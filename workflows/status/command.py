@@ -87,7 +87,7 @@ def status(
 
     target = which.resolve_target()
     with which.connect() as client:
-        situation = create_reader(client, target).poll()
+        situation = create_reader(client, target, finds_stray_nodes=True).poll()
         cluster_status = build_status(situation, unaccounted_volume_notices(client, situation))
 
     if output in (StatusFormat.TABLE, StatusFormat.WIDE):
@@ -165,7 +165,7 @@ def explain(
 
     target = which.resolve_target()
     with which.connect() as client:
-        situation = create_reader(client, target).poll()
+        situation = create_reader(client, target, finds_stray_nodes=True).poll()
         hook_log = read_hook_log(client, situation.run_namespace, find_run_with_failed_hook(situation))
         blocker_notices = tuple(read_mutex_notices(client, situation))
         blocker_notices += tuple(blocking_volume_notices(client, situation))

@@ -29,7 +29,7 @@ RuleId = Literal[
     # INFO_RULES
     "newest-spec", "window", "clock", "required-condition", "credential", "in-place", "update-failed", "drain",
     "etcd-hook", "quorum-hold", "unserved-hook", "stuck-deletion", "no-effect", "run-limit", "expiring", "no-run",
-    "stalled-run", "held-worker", "note", "act",
+    "stalled-run", "held-worker", "stray-node", "note", "act",
     # GATE_RULES
     "etcd-member",
     "next", "permit", "order", "quorum", "budget", "unknown", "scope", "replacement", "suspended", "maintenance",
@@ -194,6 +194,7 @@ INFO_RULES = {
     "no-run": RuleTraits(),  # the backstop may not start a run for waiting work
     "stalled-run": RuleTraits(),
     "held-worker": RuleTraits(is_warning=True, headline="A machine has failed its MachineHealthCheck, and stays"),
+    "stray-node": RuleTraits(is_warning=True),  # a Node belongs to no Machine
     "note": RuleTraits(),  # a warning about the objects that the run reads
     "act": RuleTraits(),  # a reboot or a delete, and its outcome
 }

@@ -25,6 +25,12 @@ def lease(node: str, renewed: str, written: str, duration: int = 40) -> dict:
     }
 
 
+def of_node(item: dict, created: str) -> dict:
+    """Return the Lease as it is while its Node exists."""
+    owners = [{"apiVersion": "v1", "kind": "Node", "name": item["metadata"]["name"], "uid": "u"}]
+    return item | {"metadata": item["metadata"] | {"creationTimestamp": created, "ownerReferences": owners}}
+
+
 class Connected(Cluster):
     def __init__(self, *changed: str, **options) -> None:
         self.marked, self.readable, self.kill_at = True, True, math.inf

@@ -40,7 +40,14 @@ def _apply_exemption(snapshot: Snapshot, pool: Pool) -> Snapshot:
     pool_id = (pool.scope, pool.name)
     other_machines = [machine for machine in snapshot.machines if (machine.scope, machine.pool) != pool_id]
     note = f"{pool} is exempt: it is neither gated nor watched"
-    return replace(snapshot, pools=tuple(other_pools), machines=tuple(other_machines), notes=(*snapshot.notes, note))
+    node_names = (machine.node_name for machine in snapshot.machines_in_pool(pool))
+    return replace(
+        snapshot,
+        pools=tuple(other_pools),
+        machines=tuple(other_machines),
+        notes=(*snapshot.notes, note),
+        exempt_node_names=(*snapshot.exempt_node_names, *node_names),
+    )
 
 
 def _apply_strategy(snapshot: Snapshot, pool: Pool) -> Snapshot:

@@ -4,5 +4,5 @@
 - Exceptions to the budget: `handover` (G3) and `connectivity` (G4)
 - When a long wait pages an operator: `attention`
 - When a machine's before hooks must run again: `preparations`
-- Stepped clocks: `clock_skew`. In-place updates: `updates`
+- Stepped clocks: `clock_skew`. In-place updates: `updates`. Nodes without a Machine: `stray_nodes`
 """

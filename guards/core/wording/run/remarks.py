@@ -6,6 +6,7 @@ Some remarks cite a rule by its ID: G3 is the handover between two control-plane
 API, and G6 a machine that is orphaned or surplus.
 """
 
+import shlex
 from collections.abc import Iterator
 from datetime import timedelta
 from zoneinfo import ZoneInfoNotFoundError
@@ -21,6 +22,7 @@ from guards.core.rollout.rules.counts import BudgetCounts, count_budgets, handov
 from guards.core.rollout.rules.requirements import check_startup_timeouts
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, future_dated_machines
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
+from guards.core.rollout.tracking.stray_nodes import find_stray_nodes
 from guards.core.rollout.tracking.updates import in_place_findings, in_place_warnings
 from guards.core.verdict import Finding, collect_remedies
 from guards.core.wording import commands
@@ -33,8 +35,10 @@ from guards.core.wording.reports.no_effect import unknown_pool_findings, unused_
 from guards.core.wording.reports.unchecked import unchecked_preconditions
 from guards.parameters import SCOPES
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import Purpose, Remedy, Risk
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, in_workload_cluster, safe_remedy
 from guards.shared.windows import upcoming_occurrences
+
+_MAX_STRAY_NODES = 3  # with remedies of their own
 
 COMPARE_CLOCKS = Remedy(
     "compare the clocks of the management cluster (chronyc tracking, talosctl time)", loss=Risk.NOTHING
@@ -124,6 +128,24 @@ def _extra_machine_remarks(poll: Poll) -> Iterator[Finding]:
             non_deleting = exclude_deleting(poll.snapshot.machines_in_pool(pool))
             if len(non_deleting) > pool.replicas:
                 yield Finding("G6", f"{pool}: {len(non_deleting)} machines for {pool.replicas} replicas")
+
+
+def _stray_node_remarks(poll: Poll) -> Iterator[Finding]:
+    """Yield the Nodes without a Machine. One may have a last copy or an etcd member, so no remedy takes it down."""
+    names = find_stray_nodes(poll)
+    for name in names[:_MAX_STRAY_NODES]:
+        cordon = (
+            f"cordon Node {name} if it is a replaced host that has come back, and then follow "
+            "docs/repair.md#a-node-without-a-machine"
+        )
+        keep = (
+            f"if Cluster API never managed Node {name}, add stray-node/{name} to preconditions.waive, and run install"
+        )
+        remedies = in_workload_cluster(safe_remedy(cordon, f"kubectl cordon {shlex.quote(name)}")), safe_remedy(keep)
+        text = f"Node {name} belongs to no Machine, so no run counts or replaces it"
+        yield Finding("stray-node", text, remedies=remedies, key=name)
+    if others := names[_MAX_STRAY_NODES:]:
+        yield Finding("stray-node", f"further Nodes belong to no Machine: {join_truncated(others)}")
 
 
 def _required_condition_remarks(poll: Poll) -> Iterator[Finding]:
@@ -232,6 +254,7 @@ _REMARK_RULES: tuple[Rule, ...] = (
     _pause_remarks,
     _maintenance_remarks,
     _extra_machine_remarks,
+    _stray_node_remarks,
     _required_condition_remarks,
     _startup_timeout_remarks,
     deletion_findings,

@@ -12,7 +12,7 @@ from guards.shared.workload_access import KUBECONFIGS_SECRET, connected_marker_k
 from tests.support.api.faulty import failure, reply
 from tests.support.checks.sources import KEY, TOKEN, Source, b64
 from tests.support.cli.enforced import FIRST, Enforced, commands_in
-from tests.support.rollouts.kubelets import lease
+from tests.support.rollouts.kubelets import lease, of_node
 
 pytestmark = pytest.mark.thorough
 DEAD = "apps-1"
@@ -26,10 +26,14 @@ def workload(lab: Enforced) -> Iterator[Source]:
     written = {m.name: ServerClock().now() + timedelta(days=-1 if m.name == DEAD else 1) for m in lab.person.machines()}
     items = [lease(name, "2099-01-01T00:00:00.000000Z", f"{at:%FT%TZ}") for name, at in written.items()]
     with closing(Source()) as server:
-        server.versions["coordination.k8s.io"] = ["v1"]
-        head = {"apiVersion": "coordination.k8s.io/v1", "kind": "LeaseList", "metadata": {"resourceVersion": "7"}}
-        server.script = [reply(200, head | {"items": items})]
+        serve_leases(server, items)
         yield server
+
+
+def serve_leases(server: Source, items: list[dict]) -> None:
+    server.versions["coordination.k8s.io"] = ["v1"]
+    head = {"apiVersion": "coordination.k8s.io/v1", "kind": "LeaseList", "metadata": {"resourceVersion": "7"}}
+    server.script = [reply(200, head | {"items": items})]
 
 
 def store(lab: Enforced, workload: Source, *, marked: bool = True, code: int = 200) -> None:
@@ -75,3 +79,14 @@ def test_leases_that_only_the_operator_cannot_reach_are_unknown(lab: Enforced, w
     (insight,) = (each for each in lab.document("status")["insights"] if each["rule"] == "heartbeat")
     assert insight["level"] == "info"
     assert "unknown until a run evaluates it" in insight["what"]
+
+
+def test_status_and_explain_report_a_node_without_a_machine_outside_a_rollout(lab: Enforced) -> None:
+    long_ago = "2020-01-01T00:00:00Z"
+    names = ["came-back", *(machine.name for machine in lab.person.machines())]
+    with closing(Source()) as server:
+        serve_leases(server, [of_node(lease(name, "", long_ago), long_ago) for name in names])
+        store(lab, server)
+        (insight,) = (each for each in lab.document("status")["insights"] if each["rule"] == "stray-node")
+        assert insight["level"] == "warning"
+        assert "kubectl cordon came-back" in commands_in(lab.cli("explain").stdout)
