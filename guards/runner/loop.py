@@ -21,6 +21,7 @@ from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.rollout.rounds import needs_current_preconditions, with_rounds, with_rounds_ended
 from guards.core.rollout.rules.waiting import with_waits
+from guards.core.rollout.tracking.lost_quorum import result_heeding_quorum
 from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
 from guards.core.wording.reports.certificates import describe_due_expiry
@@ -213,7 +214,7 @@ def end_step(verdict: Verdict, session: Session, poll: Poll, notifier: Notifier 
         resume_in = wait.until - poll.snapshot.server_time if wait.until else None
         return replace(result, suspension=wait, resume_in=resume_in)
 
-    result = session.with_start_advice(poll, result).noting(describe_due_expiry(poll))
+    result = session.with_start_advice(poll, result_heeding_quorum(poll, result)).noting(describe_due_expiry(poll))
     lease_warning = session.finish(poll, result)
     result = result.noting(lease_warning)
     if notifier is not None:

@@ -21,6 +21,7 @@ from guards.core.requests.workers import wait_for_provider
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
+from guards.core.rollout.tracking.lost_quorum import heed_lost_quorum
 from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState
 from guards.core.stops.ending import record_passed_preflight
@@ -105,7 +106,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
             return with_start_advice(environment.cluster, poll, result, lease_state)
 
         if cause := lost_visibility_failure(poll):
-            return replace(Result.failed(Exit.TIMED_OUT, cause), decision=Decision.REFUSED)
+            return replace(Result.failed(Exit.TIMED_OUT, *heed_lost_quorum(poll, [cause])), decision=Decision.REFUSED)
         environment.journal.log_new_lines(poll.now, str(wait_reason))
         poller.wait(PREFLIGHT_POLL_INTERVAL)
         was_initialized = poll.snapshot.cluster.control_plane_initialized

@@ -23,6 +23,7 @@ from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
 from guards.core.rollout.rules.named_pools import check_pool_names, pools_left
+from guards.core.rollout.tracking.lost_quorum import find_lost_quorum
 from guards.core.run_state import RunState
 from guards.core.stops.ending import without_stop_of_run
 from guards.core.stops.pools import format_stop_time, has_lasting_effect, stopped_pools
@@ -59,6 +60,8 @@ def describe_new_run(client: Client, target: Target, sequence_started_at: dateti
 
     run_state = with_history(RunState(started_at=snapshot.taken_at), lease_state)
     poll = Poll(snapshot, run_state, parameters)
+    if loss := find_lost_quorum(poll):
+        return [f"warning: {loss.headline}. Until then, this run permits no removal."]
     deadline = parameters.deadline or mode.run_timeout
     # The new run has used no time and replaced no machine yet.
     limits = [*deadline_warnings(poll, deadline, timedelta(0)), *workflow_size_warnings(poll, 0)]

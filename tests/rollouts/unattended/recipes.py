@@ -21,9 +21,7 @@ def type_in(site, command: str) -> str:
     """Run the command without waiting for a run, and return its output on one line."""
     if " submit " in command:
         site.pause_after_a_stop()
-    if found := re.search(
-        r" --replace (\S+)( --data-exists-elsewhere)?", command
-    ):  # the simulated person attends the run
+    if found := re.search(r" --replace (\S+)( --data-exists-elsewhere)?", command):  # the person attends the run
         site.submit(replaceMachine=found[1], repairMachines=found[1] if found[2] else "")
         return ""
     terminal = Terminal(site)

@@ -14,7 +14,7 @@ from guards.core.request_record import Ending
 from guards.core.requests.next_start import predict_start
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
-from guards.core.rollout.visibility import ENDPOINT_CAUSE, may_have_lost_endpoint
+from guards.core.rollout.tracking.lost_quorum import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.wording.commands import describe_machines, kubectl
 from guards.core.wording.diagnoses.new_machines import is_starting
 from guards.core.wording.remedies.other_runs import remedies_with_start
@@ -44,7 +44,7 @@ from workflows.live.notices.machines import (
     stuck_deletion_notices,
     unhealthy_control_plane_notices,
 )
-from workflows.live.notices.quorum import lost_quorum_notices
+from workflows.live.notices.quorum import notices_heeding_quorum
 from workflows.live.notices.repetitions import without_repetitions
 from workflows.live.notices.retries import unfinished_revert_notices
 from workflows.live.notices.run_limits import run_limit_notices
@@ -70,7 +70,7 @@ def collect_notices(situation: Situation) -> tuple[Insight, ...]:
             notices.append(notice)
             remedies += notice.remedies
 
-    notices = without_repetitions(situation, notices)
+    notices = notices_heeding_quorum(situation, without_repetitions(situation, notices))
     start = _predict_start(situation) if any(remedy.start for remedy in remedies) else Start.UNKNOWN
     return sort_by_severity(_with_start(situation, start, notice) for notice in notices)
 
@@ -190,7 +190,6 @@ def missing_data_notices(situation: Situation) -> Iterator[Insight]:
 
 
 NOTICE_SOURCES: tuple[Callable[[Situation], Iterator[Insight]], ...] = (
-    lost_quorum_notices,
     gate_health_notices,
     held_worker_notices,
     _budget_violation_notices,

@@ -1,96 +1,25 @@
-"""Estimate from the Machines whether etcd has lost quorum. The CLI cannot ask etcd.
+"""The notice about a lost quorum, beside which no other notice advises anything but to stop removals."""
 
-etcd needs a majority of its members. Each control-plane Machine that has joined counts as a member, and its conditions
-tell whether it is down. Losing quorum also takes down the API server from which those conditions come. So an
-unreachable cluster counts as a sign too, if a member was already missing and no other could be spared.
+from collections.abc import Iterable, Iterator
 
-For example, one of three members is being replaced, and the other two were last seen healthy. If the API now goes away,
-one of those two has probably failed, although no condition can show it.
-"""
-
-from collections.abc import Iterator
-from datetime import timedelta
-
-from guards.core.gate.machines.health import ready_condition_age
-from guards.core.gate.machines.quorum import quorum_size
-from guards.core.model import Machine
-from guards.core.poll import Poll, is_state_unknown, may_be_starting
-from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
-from guards.core.rollout.visibility import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_have_lost_endpoint
-from guards.core.wording.commands import describe_machines
-from guards.core.wording.phrases import join_machine_names
-from guards.parameters import Scope
-from guards.shared.messages.remedies import inspection_remedy, safe_remedy
-from guards.shared.values import Ready
+from guards.core.rollout.tracking.lost_quorum import brakes_among, find_lost_quorum
+from guards.shared.messages.sentences import as_sentence
 from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
-_UNKNOWN_HEALTH_GRACE = timedelta(seconds=60)
-"""How long a member's health may be unknown before the member counts as down.
-
-After one failed connection to etcd, the kubeadm provider reports the health of every member as unknown.
-"""
-
 
 def lost_quorum_notices(situation: Situation) -> Iterator[Insight]:
-    """Yield an error if most etcd members are down, or if the API went away while etcd could not spare a member."""
-    poll = situation.poll
-    members = _probable_members(poll)
-    if not members:
+    loss = find_lost_quorum(situation.poll)
+    if loss is None:
         return
-    if any(machine.has_only_legacy_conditions for machine in poll.snapshot.machines):
-        return  # conditions in Cluster API's old format are not read, so the machines' health is unknown
-
-    down_members = [machine for machine in members if _is_member_down(machine, poll)]
-    alive_count = len(members) - len(down_members)
-    voting_count = alive_count + _count_still_voting(down_members, poll)
-    spare_votes = voting_count - quorum_size(len(members))
-
-    if spare_votes < 0:
-        names = join_machine_names(down_members)
-        reason = f"{len(down_members)} of {len(members)} etcd members are down or unknown ({names})"
-        yield _lost_quorum_error(poll, suspects=down_members, reason=reason)
-    elif spare_votes == 0 and is_cluster_unreachable(poll.snapshot) and alive_count < _desired_replicas(poll):
-        reason = "the workload cluster's API went away while etcd could not spare another member"
-        yield _lost_quorum_error(poll, suspects=members, reason=reason)
-
-
-def _count_still_voting(down_members: list[Machine], poll: Poll) -> int:
-    """Count the machines that are down for Kubernetes, but whose etcd member is known to be running.
-
-    A kubelet that reports NotReady is itself running. If the provider also finds etcd healthy, so is the member.
-    """
-    is_etcd_healthy = any(pool.etcd_healthy for pool in poll.snapshot.pools)
-    if not is_etcd_healthy or is_cluster_unreachable(poll.snapshot):
-        return 0
-    with_running_kubelet = [machine for machine in down_members if machine.node_ready_status is Ready.FALSE]
-    return sum(not _reports_etcd_problem(machine) for machine in with_running_kubelet)
-
-
-def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insight:
-    """Return the error, with the advice to inspect the `suspects` and to delete nothing."""
-    describe_command = describe_machines(poll, *suspects)
-    instruction = f"check the power, console and network of {join_machine_names(suspects)}"
-    cause = "etcd has probably lost quorum"
-    action = "bring a control-plane node back"
-    remedies = [
-        inspection_remedy(instruction, describe_command),
-        safe_remedy("power on or restart a node that is down, and keep its disk"),
-    ]
-    if may_have_lost_endpoint(poll):
-        cause = "The API's endpoint or VIP is gone, or etcd has lost quorum"
-        action = "check both"
-        reason = f"{ENDPOINT_CAUSE}, and no old one is left"
-        remedies.insert(0, ENDPOINT_REMEDY)
-    return Insight(
+    yield Insight(
         level=Level.ERROR,
         rule="quorum",
-        what=f"{cause}: {reason}",
-        impact=f"{action.capitalize()}, and delete nothing.",
-        commands=(describe_command,),
-        headline=f"{cause}: {action}, and delete nothing",
-        details=(reason,),
-        remedies=tuple(remedies),
+        what=f"{as_sentence(loss.cause)[:-1]}: {loss.reason}",
+        impact=f"{loss.action.capitalize()}, and delete nothing.",
+        headline=as_sentence(loss.headline)[:-1],
+        details=(loss.reason,),
+        remedies=loss.remedies,
         avoid=(
             "Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data.",
             "Do not open the gate, scale the control plane or start a run.",
@@ -98,57 +27,14 @@ def _lost_quorum_error(poll: Poll, suspects: list[Machine], reason: str) -> Insi
     )
 
 
-def _probable_members(poll: Poll) -> list[Machine]:
-    """Return the machines that are probably in etcd: not one that is leaving, nor the newest while it starts."""
-    if not poll.snapshot.cluster.control_plane_initialized:
-        return []
-
-    machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    newest = max(machines, key=lambda machine: machine.created_at, default=None)
-    members = []
-    for machine in machines:
-        has_joined = bool(machine.node_name)
-        is_leaving = machine.deleting_since is not None or machine.is_leaving_etcd
-        belongs_to_no_pool = bool(machine.orphan_reason)
-        if not has_joined or is_leaving or belongs_to_no_pool:
-            continue
-        if machine is newest and may_be_starting(machine, poll) and counts_as_down(machine, poll):
-            continue
-        members.append(machine)
-    return members
+def notices_heeding_quorum(situation: Situation, notices: Iterable[Insight]) -> list[Insight]:
+    """Return the notices as they are, unless etcd has lost its quorum. This is `heed_lost_quorum` for a command."""
+    errors = list(lost_quorum_notices(situation))
+    return [*errors, *map(_with_brakes_only, notices)] if errors else list(notices)
 
 
-def _is_member_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine's etcd member may be down.
-
-    A machine can be down for a reason that does not stop etcd, such as disk pressure or a readiness gate. So a further
-    sign is needed: a state that stays unknown, a failing etcd condition, or a Node that is not Ready. While the cluster
-    is unreachable, an in-place update is such a sign too.
-    """
-    if not counts_as_down(machine, poll):
-        return False
-    if is_state_unknown(machine):
-        return is_cluster_unreachable(poll.snapshot) or ready_condition_age(machine, poll) >= _UNKNOWN_HEALTH_GRACE
-    if _reports_etcd_problem(machine):
-        return True
-
-    is_node_ready = machine.node_ready_status is Ready.TRUE
-    if is_cluster_unreachable(poll.snapshot):
-        return not is_node_ready or bool(machine.in_place_update_message)
-    if may_be_starting(machine, poll) and machine.node_ready_status is Ready.FALSE:
-        return False  # etcd starts before the Node's network
-    return not is_node_ready
-
-
-def _reports_etcd_problem(machine: Machine) -> bool:
-    """Return whether an etcd condition, such as EtcdMemberHealthy, is a reason why the machine is not Ready."""
-    return "Etcd" in machine.not_ready_message
-
-
-def _desired_replicas(poll: Poll) -> int:
-    """Return the control plane's size according to its pool, or else its Cluster, or else its Machines."""
-    snapshot = poll.snapshot
-    replicas = sum(pool.replicas for pool in snapshot.pools_in_scope(Scope.CONTROL_PLANE))
-    if replicas:
-        return replicas
-    return snapshot.cluster.control_plane_replicas or len(snapshot.machines_in_scope(Scope.CONTROL_PLANE))
+def _with_brakes_only(notice: Insight) -> Insight:
+    brakes = brakes_among(notice.remedies)
+    commands = tuple(command for brake in brakes for command in brake.commands)
+    advice = {"remedies": brakes, "commands": commands, "runs": (), "choices": (), "avoid": ()}
+    return notice.model_copy(update=advice | {"what": notice.cause or notice.what})

@@ -13,6 +13,7 @@ from enum import StrEnum
 
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import are_all_available
+from guards.core.rollout.tracking.lost_quorum import heed_lost_quorum
 from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding, Result, collect_remedies
@@ -137,7 +138,7 @@ def _describe_for_phone(causes: Sequence[Finding], lead: str) -> str:
 
 def urgent_message(poll: Poll, key: str, *causes: Finding, lead: str = "") -> Message:
     """Return a message that pages a person, once for each `key`."""
-    causes = findings_with_start(poll, Start.UNKNOWN, causes)
+    causes = findings_with_start(poll, Start.UNKNOWN, heed_lost_quorum(poll, causes))
     return build_message(poll.parameters, poll.now, NotificationEvent.WAITING, *causes, key=key, lead=lead)
 
 
@@ -226,7 +227,7 @@ def _has_ended_at_a_halt(poll: Poll, result: Result) -> bool:
 
 def backstop_message(poll: Poll, run: str, key: str, causes: Iterable[Finding], *, is_urgent: bool) -> Message:
     """Return a notification of the periodic `backstop` step. `run` names the Cluster's last run, or is empty."""
-    causes = tuple(causes)
+    causes = heed_lost_quorum(poll, causes)
     parameters = poll.parameters.model_copy(update={"workflow_name": run})
     event = NotificationEvent.WAITING if is_urgent else NotificationEvent.HELD
     message = build_message(parameters, poll.now, event, *causes, key=f"{poll.snapshot.cluster.uid} {key}")
