@@ -11,6 +11,7 @@ from guards.core.gate.conditions.named_machine import describe_successor, replac
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.rollout.advance import build_poll
+from guards.core.rollout.tracking.lost_quorum import heed_lost_quorum
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
 from guards.exits import Exit
@@ -52,7 +53,7 @@ def require_kubernetes_api(backend: ArgoBackend) -> Client:
 def propose(client: Client, target: Target) -> Proposal:
     """Return what the run would do. Raise `CommandError` if it would be refused, or if the caller could not delete."""
     poll = _read_first_poll(client, target)
-    if refusals := replace_refusals(poll):
+    if refusals := heed_lost_quorum(poll, replace_refusals(poll)):
         raise CommandError(Exit.REFUSED, Result.failed(Exit.REFUSED, *refusals).sentence)
 
     name = target.parameters.replace_machine
