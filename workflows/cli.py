@@ -5,7 +5,6 @@ from enum import StrEnum
 from typing import Annotated
 
 import typer
-from typer.core import TyperCommand
 
 from guards import __version__
 from workflows.connect.command import EXAMPLES as CONNECT_EXAMPLES
@@ -30,6 +29,7 @@ from workflows.report.command import report
 from workflows.status import command as status
 from workflows.submission.command import EXAMPLES as SUBMIT_EXAMPLES
 from workflows.submission.command import submit
+from workflows.terminal.arguments import StrictCommand
 from workflows.terminal.console import Debug, handle_command_errors
 from workflows.terminal.tasks import TaskHelpGroup
 from workflows.verify.command import EXAMPLES as VERIFY_EXAMPLES
@@ -114,7 +114,9 @@ def _with_exit_codes(examples: str) -> str:
     return f"{examples.rstrip()}\n\n{EXIT_CODES_HELP}"
 
 
-def _register(command: Callable[..., None], summary: str, examples: str, cls: type[TyperCommand] | None = None) -> None:
+def _register(
+    command: Callable[..., None], summary: str, examples: str, cls: type[StrictCommand] = StrictCommand
+) -> None:
     app.command(short_help=summary, epilog=_with_exit_codes(examples), cls=cls)(command)
 
 
@@ -145,7 +147,7 @@ gate_app = typer.Typer(
     epilog=_with_exit_codes(gate.OPEN_EXAMPLES),
     no_args_is_help=True,
 )
-gate_app.command("open", epilog=_with_exit_codes(gate.OPEN_EXAMPLES))(gate.open_gate)
-gate_app.command("close", epilog=_with_exit_codes(gate.CLOSE_EXAMPLES))(gate.close_gate)
-gate_app.command("skip", epilog=_with_exit_codes(gate.SKIP_EXAMPLES))(gate.skip)
+gate_app.command("open", epilog=_with_exit_codes(gate.OPEN_EXAMPLES), cls=StrictCommand)(gate.open_gate)
+gate_app.command("close", epilog=_with_exit_codes(gate.CLOSE_EXAMPLES), cls=StrictCommand)(gate.close_gate)
+gate_app.command("skip", epilog=_with_exit_codes(gate.SKIP_EXAMPLES), cls=StrictCommand)(gate.skip)
 app.add_typer(gate_app, name="gate")

@@ -11,7 +11,7 @@ from typer.core import TyperCommand
 
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.cli_hints import MODULE_COMMAND, PROGRAM
-from workflows.terminal.options import HIDDEN_PARAMETERS
+from workflows.terminal.options import HIDDEN_PARAMETERS, WORD_PARAMETER
 from workflows.terminal.tasks import COMMANDS_BY_TASK
 
 
@@ -27,7 +27,7 @@ SHARED = ("kubeconfig", "context", "namespace", "site", "cluster_name", "cluster
 RUN_PARAMETERS = tuple(
     knob.field_name
     for knob in USER_PARAMETER_SPECS
-    if knob.field_name not in SHARED and knob.name not in HIDDEN_PARAMETERS
+    if knob.field_name not in SHARED and knob.name not in (*HIDDEN_PARAMETERS, WORD_PARAMETER)
 )
 GROUPS = {"Shared options": SHARED, "Run parameters": RUN_PARAMETERS}
 """The CLI options that the reference page describes once instead of under each command, keyed by section heading."""
@@ -100,6 +100,8 @@ def _run_parameters(options: dict[str, Row]) -> str:
         if parameter.field_name in RUN_PARAMETERS:
             usage, default, description = options[parameter.field_name]
             rows.append(Row(f"{usage}<br>`{parameter.name}`", default, description))
+        elif parameter.name == WORD_PARAMETER:
+            rows.append(Row(f"no flag<br>`{parameter.name}`", "empty", parameter.help))
     return _options(rows)
 
 

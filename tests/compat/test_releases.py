@@ -51,6 +51,8 @@ ACCEPTED = {
         f"export+enforce CustomResourceDefinition/rolloutpermits.capi-rollout.github.io v1alpha1.status.workloads.{key}: removed"  # noqa: E501
         for key in ("controlPlaneReplaced", "oldTemplates")
     ),
+    # It read like a selector, but consented to a wipe.
+    "cli submit --machine: removed",
     # `protect` has one level.
     "python workflows.Site.is_strict: removed",
     # Rehearsals run under the gate, so these end with other exit codes.

@@ -70,8 +70,6 @@ def open_gate(  # noqa: PLR0913 - a parameter is a flag
 
     if bool(machine) == bool(pool):
         raise CommandError(Exit.USAGE, "exactly one target is required. Next: pass --machine NAME or --pool NAME")
-    if not reason.strip():
-        raise CommandError(Exit.USAGE, "--reason is empty. Next: state why the gate is opened")
 
     plan_override = plan_machine_override if machine else plan_pool_override
     decide = partial(plan_override, name=machine or pool)
@@ -131,10 +129,6 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     """
     from workflows.gate.skipping import SkipRequest
 
-    # An unset shell variable must not turn the command into one that discards more.
-    for flag, value in (("--replacement", replacement), ("--hooks-of", hooks_of), ("--since", since)):
-        if value == "":
-            raise CommandError(Exit.USAGE, f"{flag} is empty. Next: copy the command from capi-rollout explain")
     if replacement is None and (since or not workloads):
         raise CommandError(Exit.USAGE, "--replacement is missing. Next: copy the command from capi-rollout explain")
     if workloads and hooks_of:

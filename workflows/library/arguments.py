@@ -38,6 +38,13 @@ def resolve_target(
         return build_target(as_site(site), namespace, values, HINTS)
 
 
+def refuse_empty(**names: object) -> None:
+    """Raise RunError for an empty name, which would select the default."""
+    for argument, name in names.items():
+        if isinstance(name, str) and not name.replace(",", " ").strip():
+            raise RunError(f"{argument} is empty. Next: give it a value, or leave it out")
+
+
 def parameters_as_text(parameters: RunParameters | None) -> dict[str, str]:
     """Return the parameters as the strings that a Workflow takes. Raises RunError."""
     try:

@@ -24,7 +24,7 @@ from guards.shared.messages.text import short_repr
 from guards.shared.naming import ARGO_NAMESPACE
 from guards.shared.runs import RunKind
 from workflows.connect.connection import ConnectRequest, resolve_workload_access
-from workflows.library.arguments import HINTS, parse_timeout, resolve_target
+from workflows.library.arguments import HINTS, parse_timeout, refuse_empty, resolve_target
 from workflows.library.errors import RunError, StillRunning, translate_errors
 from workflows.site import Site
 from workflows.site.model import as_site
@@ -109,6 +109,9 @@ def submit(  # noqa: PLR0913 - the flags of the command
         RunError: Any other failure. No Workflow was created, or else its run ends without having replaced the machine.
     """
     target = resolve_target(site, cluster, parameters, namespace)
+    refuse_empty(namespace=namespace, kubeconfig=kubeconfig, context=context)
+    if target.parameters.kind is RunKind.ORDINARY:  # which would end a stop
+        refuse_empty(repairMachines=target.arguments.get("repairMachines"))
     with translate_errors():
         open_backend = make_connector(kubeconfig, context, service)
         with closing(open_backend()) as backend:

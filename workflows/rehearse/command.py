@@ -20,11 +20,11 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperCommand
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
 from workflows.rehearse.choices import fault_names, print_scenarios, scenario_names
+from workflows.terminal.arguments import StrictCommand
 from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_warnings
 from workflows.terminal.options import ClusterOptions, parameter_flags
 from workflows.terminal.problem import CommandError
@@ -53,7 +53,7 @@ _NOT_SIMULATED_NOTE = (
 )
 
 
-class CommandWithFaultList(TyperCommand):
+class CommandWithFaultList(StrictCommand):
     """A Typer command whose help text lists the faults that can be simulated.
 
     The simulator is imported only when that help is shown.

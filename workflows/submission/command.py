@@ -36,7 +36,7 @@ from workflows.terminal.console import (
     print_warnings,
 )
 from workflows.terminal.layout import terminal_width
-from workflows.terminal.options import ClusterOptions, parameter_flags, parse_timeout
+from workflows.terminal.options import WORD_PARAMETER, ClusterOptions, parameter_flags, parse_timeout
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target
 
@@ -51,8 +51,9 @@ examples:
   capi-rollout submit --scope workers --wait --timeout 3h
   capi-rollout submit --pool control-plane --pool gpu --watch
   capi-rollout submit --cluster lab --workers-timeout 90m -o name
-  capi-rollout submit --repair --machine homelab-workers-x7k2p --watch
+  capi-rollout submit --repair --watch
   capi-rollout submit --replace homelab-workers-x7k2p --watch
+  capi-rollout submit --replace homelab-workers-x7k2p --data-exists-elsewhere
   capi-rollout submit --all --scope workers -o json
   capi-rollout submit --dry-run client -o yaml | kubectl create -f -"""
 
@@ -124,11 +125,13 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     The run lets a held rollout proceed one machine at a time. A commit that changes only workers stays held until you
     run this command.
 
-    If more machines are down than the budget allows, a run is refused. Use --repair then: that run removes only
-    unavailable machines. While several that may hold data are down, it removes only those that you name with --machine.
+    --replace replaces one machine: a dead one, one with a broken disk or etcd member, a successor that does not work,
+    or a healthy one. It says what will happen, and asks first. Nothing goes if the Machine or its successor's spec
+    changes after that, or if another machine fails or leaves. Unless Cluster API removes the machine itself, the
+    command waits for the run's go-ahead and deletes the Machine, so keep it running until then.
 
-    --replace replaces one machine, healthy or dead, with all that protects a rollout. It asks first if stdin is a
-    terminal, waits for the run's go-ahead, and deletes the Machine. If you interrupt it before that, nothing goes.
+    --repair removes the machines that are down and need no word from you, such as a pool that never booted, even if
+    more are down than the budget allows.
 
     If ARGO_SERVER is set and neither --context nor --kubeconfig is given, the run is submitted through Argo Server,
     with ARGO_TOKEN, ARGO_SECURE, ARGO_INSECURE_SKIP_VERIFY and ARGO_BASE_HREF as in the argo CLI.
@@ -178,7 +181,7 @@ def _with_word(options: ClusterOptions) -> ClusterOptions:
     if "replaceMachine" not in options.arguments:
         cause = "--data-exists-elsewhere is a statement about one machine"
         raise CommandError(Exit.USAGE, f"{cause}. Next: name it with --replace MACHINE")
-    return replace(options, arguments=options.arguments | {"repairMachines": options.arguments["replaceMachine"]})
+    return replace(options, arguments=options.arguments | {WORD_PARAMETER: options.arguments["replaceMachine"]})
 
 
 @contextmanager

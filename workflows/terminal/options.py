@@ -75,11 +75,12 @@ HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts wi
 _FLAGS_BY_PARAMETER = {
     "clusterName": ("--cluster", "--cluster-name"),
     "pools": ("--pool", "--pools"),
-    "repairMachines": ("--machine", "--repair-machines"),
     "replaceMachine": ("--replace", "--replace-machine"),
 }
 HIDDEN_PARAMETERS = ("tcpGeneration",)
 """The run parameters that only the trigger sets. Their flags work, but the help and docs/cli.md omit them."""
+WORD_PARAMETER = "repairMachines"
+"""The run parameter that consents to a wipe. It has no flag of its own: only `--data-exists-elsewhere` sets it."""
 _DEFAULT_DESCRIPTIONS = {
     "clusterName": "the only cluster in the config file",
     "clusterNamespace": "from the config file, else default",
@@ -124,7 +125,7 @@ def parameter_flags(*, without: tuple[str, ...] = ()) -> Callable[[Callable[...,
     The command receives their values in its first argument, a `ClusterOptions` object. The run parameters in
     `without` get no flag.
     """
-    specs = tuple(spec for spec in USER_PARAMETER_SPECS if spec.name not in without)
+    specs = tuple(spec for spec in USER_PARAMETER_SPECS if spec.name not in (*without, WORD_PARAMETER))
     shared_flags = _parameters_after_first(inspect.signature(ClusterOptions))
 
     def decorate(command: Callable[..., None]) -> Callable[..., None]:
@@ -156,9 +157,6 @@ def _pop_run_parameters(values: dict[str, Any], specs: tuple[ParameterSpec, ...]
         value = values.pop(spec.field_name)
         if value is not None:
             arguments[spec.name] = _as_parameter_text(value)
-    # An unset shell variable must not turn a retry into an ordinary run, which would end a stop.
-    if not arguments.get("repairMachines", "absent").replace(",", " ").strip():
-        raise CommandError(Exit.USAGE, "--machine is empty. Next: name a Machine, or leave the flag out")
     return split_cluster_argument(arguments)
 
 
@@ -172,7 +170,7 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     """Return the function parameter from which Typer derives the flag of a run parameter."""
     help_text = spec.help
     value_type: Any = str | None
-    if spec.name in ("pools", "repairMachines"):
+    if spec.name == "pools":
         help_text += " The flag can be repeated."
         value_type = list[str] | None
     elif spec.name == "replaceMachine":  # so that a second name is rejected, and does not take the first one's place

@@ -99,13 +99,13 @@ def _check_replacement(arguments: Mapping[str, str]) -> None:
     name = arguments.get("replaceMachine")
     if name is None:
         return
-    if not _is_machine_name(name):  # such as an unset shell variable, which must not start a whole rollout
+    if not _is_machine_name(name):  # an empty one must not start a whole rollout
         cause = f"--replace needs the name of one Machine, not {short_repr(name)}"
         raise CommandError(Exit.USAGE, f"{cause}. Next: kubectl -n {arguments['clusterNamespace']} get {MACHINES}")
     contradictions = {
         "--repair": arguments.get("repair") == "true",
         "--pool": arguments.get("pools"),
-        "--machine with another name": arguments.get("repairMachines", name) != name,
+        "repairMachines with another name": arguments.get("repairMachines", name) != name,
     }
     for flag, is_given in contradictions.items():
         if is_given:
@@ -229,13 +229,14 @@ def _unused_parameter_warnings(
 
     if parameters.acknowledges:
         passed_no_acknowledge = arguments.get("acknowledge") == "false"
-        yield from unused_flag_warnings("beside --repair or --machine", no_acknowledge=passed_no_acknowledge)
+        yield from unused_flag_warnings(
+            "beside --repair or --data-exists-elsewhere", no_acknowledge=passed_no_acknowledge
+        )
 
     if remediates is None:
         return
     if not parameters.enforce:
         yield from warn_if_passed("in watch mode", "repair_after", "repair")
-        yield from unused_flag_warnings("in watch mode", machine=parameters.repair_machines)
     if not remediates:
         yield from warn_if_passed("while remediation is off", "remediate", "reboot_mode")
         if not parameters.reboot_freed:

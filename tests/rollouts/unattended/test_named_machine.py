@@ -82,7 +82,7 @@ def test_command_says_if_the_word_passes_failing_checks(install, is_open):
         start(site, "w")
     faults.cut_power(site, "w-3")
     site.live(PASS)
-    text = preview(site, "--replace", "w-3", "--machine", "w-3", "--dry-run", "server")
+    text = preview(site, "--replace", "w-3", "--data-exists-elsewhere", "--dry-run", "server")
     assert ("will be deleted" in text, "even if checks fail" in text) == (True, is_open), text
 
 

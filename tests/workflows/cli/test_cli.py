@@ -31,6 +31,7 @@ def test_help_of_every_command_shows_exit_codes_and_usage_examples(run: Run, com
 def test_every_run_parameter_is_a_submit_flag(run: Run) -> None:
     text = run("submit", "--help").stdout
     flags = {knob.flag for knob in USER_PARAMETER_SPECS} - {"--tcp-generation"}  # only the trigger sets it
+    flags = flags - {"--repair-machines"} | {"--data-exists-elsewhere"}
     assert flags <= {word.rstrip(",") for word in text.split()}
 
 

@@ -46,7 +46,7 @@ def test_flag_without_effect_gets_a_warning(warnings, command, flag):
 
 @pytest.mark.parametrize(
     ("command", "flag"),
-    [(SUBMIT, "--repair-after 5m"), (f"{SUBMIT} --all", "--repair-after 5m"), (SUBMIT, "--machine w-1")],
+    [(SUBMIT, "--repair-after 5m"), (f"{SUBMIT} --all", "--repair-after 5m"), (SUBMIT, "--repair")],
 )
 def test_flag_that_needs_the_gate_gets_a_warning_in_watch_mode(warnings, command, flag):
     assert f"{flag.split()[0]} has no effect" in warnings(f"{command} {flag}", enforce=False)
@@ -55,7 +55,7 @@ def test_flag_that_needs_the_gate_gets_a_warning_in_watch_mode(warnings, command
 @pytest.mark.parametrize(
     ("flags", "keys"),
     [
-        ("--repair-after 5m --machine w-1", {}),
+        ("--repair-after 5m --repair", {}),
         ("--remediate reboot", {"remediation": {"enabled": True}}),
         ("--cluster unlisted --repair", {}),
         ("--workers-timeout 2h", {}),

@@ -139,13 +139,6 @@ def test_flags_that_ask_for_more_than_one_machine_are_rejected(on: Run, api: Fak
     assert "--replace " in result.stderr
 
 
-@pytest.mark.parametrize("name", ["", " ", ","])
-def test_empty_machine_name_starts_no_run(on: Run, api: FakeApi, name: str) -> None:
-    result = on("submit", "--machine", name)
-    assert (result.exit_code, api.requests) == (2, [])
-    assert "--machine is empty" in result.stderr
-
-
 @pytest.mark.parametrize("flag", ["--replace", "--pool"])
 def test_client_dry_run_warns_that_it_checks_no_name(on: Run, api: FakeApi, flag: str) -> None:
     result = on("submit", flag, "mistyped", "--dry-run", "client")

@@ -265,7 +265,7 @@ def test_named_pools_set_the_scope(on: Run, names: list[str], pools: str, scope:
 @pytest.mark.parametrize(
     ("flags", "named"),
     [
-        (["--pool="], "no name"),
+        (["--pool="], "is empty"),
         (["--pool=gpu", "--scope=control-plane"], "gpu"),
         (["--pool=control-plane", "--scope=workers"], "the pool control-plane"),
     ],
