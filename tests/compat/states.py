@@ -154,7 +154,7 @@ def retried() -> Cluster:
     """Simulate a retry that is stopped once the named successor is leaving, so that two machines' hooks are pending."""
     world = reverted(**ONLY_A_HOOK)
     world.on("removal", lambda: world.cluster.runs[-1].stop_soon(1), delay=5)
-    world.run("--machine a-3")
+    world.run("-p repairMachines=a-3")
     assert world.removed == ["a-1", "a-3"]
     return world.cluster
 

@@ -154,7 +154,7 @@ def test_marked_successor_is_not_retried():
     world = reverted()
     mark(world.cluster, "a-3")
     assert retries(world) == []
-    world.run("--machine a-3", seconds=300)
+    world.run("-p repairMachines=a-3", seconds=300)
     assert world.permitted == ["a-1"]
 
 
@@ -172,5 +172,5 @@ def test_retry_neither_leads_nor_goes_while_another_machine_is_marked():
     world = reverted()
     mark(world.cluster, "a-2")
     assert world.remedies()[0].loss == "nothing"
-    world.run("--machine a-3", seconds=300)
+    world.run("-p repairMachines=a-3", seconds=300)
     assert world.permitted == ["a-1"]

@@ -98,7 +98,11 @@ class Outage(World):
     # Runs
 
     def type(self, command: str, seconds: float = 3600) -> Workflow:
-        """Submit a run through the CLI and execute it. It is stopped if it has not ended after `seconds`."""
+        """Submit a run through the CLI and execute it. It is stopped if it has not ended after `seconds`.
+
+        `-p repairMachines=NAME` adds a name to that run parameter, as the Argo UI can. It has no flag.
+        """
+        command, *names = command.split(" -p repairMachines=")
         cluster, number = self.cluster, len(self.history.runs) + 1
         cluster.advance(10)
         submitted = self.terminal.run(command)
@@ -107,7 +111,8 @@ class Outage(World):
             seconds, lambda: len(cluster.runs) == number and cluster.active_run and cluster.runs[-1].stop_soon(1)
         )
         with redirect_stdout(StringIO()):
-            self._supervise(self.terminal.submitted.pop(), None)
+            word = {"repairMachines": ",".join(name.strip() for name in names)} if names else {}
+            self._supervise(self.terminal.submitted.pop() | word, None)
         self._judge()
         return cluster.runs[-1]
 
@@ -115,7 +120,7 @@ class Outage(World):
         return self.type(" ".join(("capi-rollout submit", CLUSTER, *flags)), seconds)
 
     def repair(self, *named: str, seconds: float = 3600) -> Workflow:
-        return self.run("--repair", *(f"--machine {name}" for name in named), seconds=seconds)
+        return self.run("--repair", *(f"-p repairMachines={name}" for name in named), seconds=seconds)
 
     def _judge(self) -> None:
         self.recorder.finish()

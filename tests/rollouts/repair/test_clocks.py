@@ -11,7 +11,7 @@ HOUR = 3600
 
 
 @pytest.mark.parametrize("when", ["between runs", "during the run", "between two pods"])
-@pytest.mark.parametrize("flags", [(), ("--repair", "--machine a-2")], ids=["ordinary", "repair"])
+@pytest.mark.parametrize("flags", [(), ("--repair", "-p repairMachines=a-2")], ids=["ordinary", "repair"])
 def test_machine_that_returns_after_four_minutes_is_not_wiped_after_a_step_ahead(when, flags):
     world = Outage({"a": 3})
     world.install(windows=CLOSED_WINDOW)

@@ -44,7 +44,9 @@ def one_of_two_is_replaced() -> Outage:
     return world
 
 
-@pytest.mark.parametrize("flags", [["--acknowledge"], ["--repair"], ["--repair", "--machine a-1"]], ids=" ".join)
+@pytest.mark.parametrize(
+    "flags", [["--acknowledge"], ["--repair"], ["--repair", "-p repairMachines=a-1"]], ids=" ".join
+)
 def test_no_later_run_removes_the_machine_that_was_not_named(flags):
     world = one_of_two_is_replaced()
     world.run(*flags).refused("repair")

@@ -94,7 +94,7 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     (retry,) = retries(world)
     assert [name for name, text in WAYS.items() if re.search(text.format("a-4"), retry.text)] == ["mark"]
     world.mark("a-4")
-    run = world.run("--machine a-4")
+    run = world.run("-p repairMachines=a-4")
     assert world.removed == ["a-1", "a-2", "a-4"]
     continue_after_the_stop(world, run).succeeded()
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
@@ -106,7 +106,7 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     correct(world, "a")
     down = world.cluster.seconds
     world.fail("a-3", seconds=30)
-    run = world.run("--machine a-3")
+    run = world.run("-p repairMachines=a-3")
     if not guard:  # the run that waited for the check was stopped
         assert world.removed == ["a-1", "a-3"]
         run = continue_after_the_stop(world, run)
@@ -174,12 +174,12 @@ def second_failure(**options):
 
 @pytest.mark.parametrize("options", [{}, {"budget": 2}], ids=["run failed", "within the budget"])
 @pytest.mark.parametrize("checked", [True, False], ids=["passing check", "no check"])
-@pytest.mark.parametrize("flags", ["", "--machine a-2", "--repair"])
+@pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair"])
 def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(options, checked, flags):
     world = second_failure(**options)
     if checked:
         world.cluster.check(skip_for_repair=True)
-    world.run("--acknowledge", flags).refused("retry" if "--machine" in flags else "repair")
+    world.run("--acknowledge", flags).refused("retry" if "repairMachines" in flags else "repair")
     assert "a-2" not in world.permitted
 
 

@@ -116,7 +116,7 @@ def test_stored_retry_loses_the_lead_once_a_machine_has_failed(machine):
 def test_failed_before_hook_of_the_retry_comes_before_another_retry():
     world = reverted(**ONLY_A_HOOK)
     world.cluster.hook_succeeds = lambda call: call.phase != BEFORE
-    run = world.run("--machine a-3")
+    run = world.run("-p repairMachines=a-3")
     run.refused("hook")
     assert "--machine" not in commands_in(run.sentence)[0].command
     assert_offered_but_not_first(world)

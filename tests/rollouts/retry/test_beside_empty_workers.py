@@ -50,17 +50,17 @@ def test_failed_hook_ends_a_repair_run_after_the_empty_workers_and_the_retry_fol
     assert failed_at < world.history.grants[-1].at
     world.cluster.advance(60)  # the retry needs the last empty worker's successor
     assert [each.names for each in retries(world)] == [("a-3",)]
-    world.run("--machine a-3").succeeded()
+    world.run("-p repairMachines=a-3").succeeded()
 
 
 def test_failed_hook_holds_a_named_worker_with_data_until_it_succeeds():
     world = beside_empty_workers()
     world.git.commit("c")
     world.fail("c-1")
-    world.run(REPAIR, "--machine c-1").refused("hook")
+    world.run(REPAIR, "-p repairMachines=c-1").refused("hook")
     assert world.permitted == ["a-1", *EMPTY]
     world.cluster.hook_succeeds = lambda call: True
-    world.run(REPAIR, "--machine c-1")
+    world.run(REPAIR, "-p repairMachines=c-1")
     assert world.permitted == ["a-1", *EMPTY, "c-1"]
 
 

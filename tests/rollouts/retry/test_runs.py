@@ -30,7 +30,7 @@ def cleanups(world):
 @POOLS
 def test_named_successor_is_replaced_under_the_same_record(pool, successor, guard):
     world = reverted(pool, **guard)
-    world.run(f"--machine {successor}").succeeded()
+    world.run(f"-p repairMachines={successor}").succeeded()
     assert world.permitted == world.removed == [f"{pool}-1", successor]
     revisions = world.cluster.admission.permit_revisions
     assert {key for each in revisions for key in (each.status or {}).get("replacements") or ()} == {f"{pool}-1"}
@@ -38,7 +38,7 @@ def test_named_successor_is_replaced_under_the_same_record(pool, successor, guar
 
 @GUARDS
 @POOLS
-@pytest.mark.parametrize("flags", ["", "--machine a-2", "--repair --machine {}"])
+@pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair -p repairMachines={}"])
 def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard, flags):
     world = reverted(pool, **guard)
     world.run(flags.format(successor), seconds=600)
@@ -49,7 +49,7 @@ def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard,
 @POOLS
 def test_name_lifts_nothing_for_a_successor_that_is_up_to_date(pool, successor, guard):
     world = stalled(pool, **guard)
-    assert world.run(f"--machine {successor}", seconds=600).exit != 0
+    assert world.run(f"-p repairMachines={successor}", seconds=600).exit != 0
     assert world.permitted == [f"{pool}-1"]
 
 
@@ -58,7 +58,7 @@ def test_name_lifts_nothing_for_a_successor_that_is_up_to_date(pool, successor, 
 def test_nothing_goes_while_the_controller_would_pick_a_healthy_machine(pool, names, guard):
     world = stalled(pool, **guard)
     correct(world, pool)
-    world.run(*(f"--machine {name}" for name in names.split()), seconds=600)
+    world.run(*(f"-p repairMachines={name}" for name in names.split()), seconds=600)
     assert world.permitted == [f"{pool}-1"]
 
 
@@ -70,7 +70,7 @@ def test_successor_stays_while_the_controller_could_pick_another_of_its_machine_
     world.run(seconds=600)
     correct(world, "a")
     world.mark(*marked)
-    world.run("--machine a-4", seconds=600)
+    world.run("-p repairMachines=a-4", seconds=600)
     assert world.permitted == ["a-1", "a-2"]
 
 
@@ -79,7 +79,7 @@ def test_deferred_hook_or_check_holds_the_next_machine_if_it_fails_again(guard):
     world = stalled("cp", **guard)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
     world.mark("cp-4")
-    assert world.run("--machine cp-4", seconds=900).exit != 0
+    assert world.run("-p repairMachines=cp-4", seconds=900).exit != 0
     assert world.permitted == ["cp-1", "cp-4"]
 
 
@@ -89,7 +89,7 @@ def test_deferred_hook_or_check_holds_the_next_machine_if_it_fails_again(guard):
 def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, fault):
     world = reverted(workers={"a": 2, "b": 1}, budget=budget)
     world.fail(other, fault=fault, seconds=30)
-    world.run("--machine a-3", seconds=400)
+    world.run("-p repairMachines=a-3", seconds=400)
     assert world.permitted == ["a-1"]
 
 
@@ -97,7 +97,7 @@ def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, faul
 def test_retry_waits_for_the_heartbeat_of_every_other_node(silent):
     world = reverted(connected=True)
     world.mute(silent, until=800)
-    run = world.run("--machine a-3")
+    run = world.run("-p repairMachines=a-3")
     assert run.exit == 0
     assert says(run.logged("heartbeat"), silent) is True
     assert world.removed_at("a-3") > 800
@@ -108,7 +108,7 @@ def test_retry_waits_for_the_preconditions(monkeypatch):
     workload.claim("data", {"local": {}} | on("a-3"))
     world.install(preconditions="localVolumes")
     world.cluster.at(800, lambda: workload.remove(CLAIMS, "data"))
-    run = world.run("--machine a-3")
+    run = world.run("-p repairMachines=a-3")
     assert run.exit == 0
     assert says(run.logged("local-volume"), "a-3") is True
     assert world.removed_at("a-3") > 800
@@ -117,7 +117,7 @@ def test_retry_waits_for_the_preconditions(monkeypatch):
 def test_successor_stays_if_its_own_before_hook_fails():
     world = reverted(hooks=True)
     world.cluster.hook_succeeds = lambda call: call.phase != BEFORE
-    world.run("--machine a-3").refused("hook")
+    world.run("-p repairMachines=a-3").refused("hook")
     assert (world.permitted, world.cluster.order[-1]) == (["a-1"], (BEFORE, "a-3"))
 
 
@@ -125,7 +125,7 @@ def test_successor_stays_if_its_own_before_hook_fails():
 def test_retry_waits_for_the_soak_time_and_its_successor_soaks_again(guard):
     world = reverted(soak=900, **guard)
     available = world.cluster.available_at("a-3")
-    world.run("--machine a-3").succeeded()
+    world.run("-p repairMachines=a-3").succeeded()
     assert world.removed_at("a-3") >= available + 900
     assert world.cluster.seconds >= world.cluster.available_at("a-4") + 900
 
@@ -133,7 +133,7 @@ def test_retry_waits_for_the_soak_time_and_its_successor_soaks_again(guard):
 def test_retry_waits_for_a_window():
     world = reverted()
     world.install(windows=CLOSED_WINDOW)
-    run = world.run("--machine a-3", seconds=600)
+    run = world.run("-p repairMachines=a-3", seconds=600)
     assert world.permitted == ["a-1"]
     assert run.logged("window")
 
@@ -142,14 +142,14 @@ def test_retry_waits_for_an_approval():
     world = reverted()
     world.install(canary=json.dumps({"": {"beforeWorkers": True}}))
     world.cluster.at(800, lambda: world.terminal.run("capi-rollout approve --cluster homelab"))
-    world.run("--machine a-3").succeeded()
+    world.run("-p repairMachines=a-3").succeeded()
     assert world.removed_at("a-3") > 800
 
 
 def test_control_plane_successor_stays_while_another_etcd_member_is_down():
     world = reverted("cp")
     world.fail("cp-2", fault=etcd_faults.stop_etcd, seconds=60)
-    run = world.run("--machine cp-4", seconds=600)
+    run = world.run("-p repairMachines=cp-4", seconds=600)
     assert world.permitted == ["cp-1"]
     assert "[quorum]" in run.log
 
@@ -165,7 +165,7 @@ def test_two_retries_go_one_after_the_other_with_a_budget_of_two():
     for pool in pools:
         world.git.revert(pool)
     world.cluster.advance(30)
-    world.run(*(f"--machine {name}" for name in successors)).succeeded()
+    world.run(*(f"-p repairMachines={name}" for name in successors)).succeeded()
     assert sorted(world.removed[2:]) == sorted(successors)
     assert all(sum(map(each.before.shortfall, pools)) == 0 for each in world.history.departures[-2:])
 
@@ -173,14 +173,14 @@ def test_two_retries_go_one_after_the_other_with_a_budget_of_two():
 def test_retry_goes_before_the_control_plane():
     world = reverted(**ONLY_A_HOOK)  # the hook fails the first run, so nobody stops it
     correct(world, "cp")
-    world.run("--machine a-3").succeeded()
+    world.run("-p repairMachines=a-3").succeeded()
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
 
 
 def test_retry_after_a_stop_leaves_the_control_plane_to_the_next_submit():
     world = reverted()
     correct(world, "cp")
-    world.run("--machine a-3").refused("stopped")
+    world.run("-p repairMachines=a-3").refused("stopped")
     assert world.removed == ["a-1", "a-3"]
     world.run().succeeded()
     assert world.removed[2:] == ["cp-1", "cp-2", "cp-3"]
@@ -189,14 +189,14 @@ def test_retry_after_a_stop_leaves_the_control_plane_to_the_next_submit():
 def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating_workers():
     world = reverted()
     world.cluster.change_pool_spec("cp", version=NEW)
-    world.run("--machine a-3", seconds=600).refused("retry")
+    world.run("-p repairMachines=a-3", seconds=600).refused("retry")
     assert world.permitted == ["a-1"]
 
 
 @POOLS
 def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_recorded(pool, successor):
     world = reverted(pool, hooks=True)
-    world.run(f"--machine {successor}").succeeded()
+    world.run(f"-p repairMachines={successor}").succeeded()
     newest = world.cluster.machines()[-1].name
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
@@ -205,7 +205,7 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
 def test_retry_survives_a_killed_pod(event):
     world = reverted(hooks=True)
     world.on(event, world.cluster.end_pod, Killed)
-    world.run("--machine a-3").succeeded()
+    world.run("-p repairMachines=a-3").succeeded()
     assert (world.removed, len(world.history.pod_gaps)) == (["a-1", "a-3"], 1)
     assert {each[:2] for each in cleanups(world)} == {("a-1", "a-4"), ("a-3", "a-4")}
 
@@ -213,7 +213,7 @@ def test_retry_survives_a_killed_pod(event):
 def test_name_ends_with_its_run():
     world = reverted()
     world.install(windows=CLOSED_WINDOW)
-    world.run("--machine a-3", seconds=60)
+    world.run("-p repairMachines=a-3", seconds=60)
     world.install(windows="")
     world.run(seconds=600)
     assert world.permitted == ["a-1"]
@@ -223,12 +223,12 @@ def test_second_bad_successor_needs_its_own_name_and_keeps_all_pending_hooks():
     world = stalled("cp", hooks=True)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
     world.mark("cp-4")
-    world.run("--machine cp-4").refused("hook")
+    world.run("-p repairMachines=cp-4").refused("hook")
     world.git.revert("cp")
     world.git.revert("cp")
-    world.run("--machine cp-4").refused("retry")
+    world.run("-p repairMachines=cp-4").refused("retry")
     assert world.permitted == ["cp-1", "cp-4"]
-    world.run("--machine cp-5").succeeded()
+    world.run("-p repairMachines=cp-5").succeeded()
     assert world.removed == ["cp-1", "cp-4", "cp-5"]
     assert sorted(cleanups(world)) == [(name, "cp-6", f"disk of {name}") for name in world.removed]
 
@@ -238,7 +238,7 @@ def test_machine_that_was_updated_in_place_is_updated_again_only_by_name(guard):
     world = reverted("cp", provider="talos-community", in_place=True, **guard)
     world.run(seconds=600)
     assert world.permitted == ["cp-1"]
-    world.run("--machine cp-1").succeeded()
+    world.run("-p repairMachines=cp-1").succeeded()
     assert [(each.machines, each.in_place) for each in world.history.departures] == [(("cp-1",), True)] * 2
 
 
@@ -247,6 +247,6 @@ def test_successor_that_was_taken_down_still_waits_for_a_window():
     correct(world, "a")
     world.install(windows=CLOSED_WINDOW)
     world.fail("a-3")
-    run = world.run("--machine a-3", seconds=900)
+    run = world.run("-p repairMachines=a-3", seconds=900)
     assert world.removed == ["a-1"]
     assert "[window]" in run.log

@@ -45,7 +45,7 @@ def test_named_successor_keeps_its_record_open_after_the_soak_time() -> None:
     world = stopped_in_the_soak_time(("a", NO_STORAGE))
     world.git.commit("a")
     world.cluster.advance(600)
-    run = world.run("--machine a-3")
+    run = world.run("-p repairMachines=a-3")
     assert run.exit == 3
     assert "[retry]" in run.sentence
     assert world.removed == ["a-1"]
@@ -54,7 +54,7 @@ def test_named_successor_keeps_its_record_open_after_the_soak_time() -> None:
 @pytest.mark.parametrize("name", ["a-3", "a-33"], ids=["not outdated yet", "misspelt"])
 def test_name_that_cannot_be_retried_refuses_the_run(name: str) -> None:
     world = stopped_in_the_soak_time(("a", NO_STORAGE))
-    run = world.run(f"--machine {name}")
+    run = world.run(f"-p repairMachines={name}")
     assert run.exit == 3
     assert f"{name} cannot be retried" in run.sentence
     assert world.removed == ["a-1"]
