@@ -187,7 +187,7 @@ host-power:
   means: The provider cannot power-cycle the host that this removal frees. If `hosts.rebootFreed` is set, it means that the run cannot reach
     or identify that host.
   do: Configure or repair its BMC. With Sidero, you can instead add a free host, or have [a run or a person reboot it](hosts.md). **Sidero
-    then erases all its disks.**
+    then erases all its disks.** If the host is beyond repair, [retire it](repair.md#a-dead-host), and add a spare.
 host-provider:
   means: Sidero's controller has no ready pod, so a freed host would be neither wiped nor installed. Only a broken machine may still go.
   do: Bring the controller back, and the run continues. If the Service `sidero-http` is not in use, waive `host-provider`.
@@ -432,7 +432,7 @@ stuck-deletion:
 held-worker:
   means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, and the message says whether
     the backstop is about to replace it, or why it stays. For example, it may hold the last copy of some data, or two successors in a row have failed.
-  do: Bring the machine back. Or else [replace it](repair.md#a-dead-machine-is-up-to-date), but only once its data exists elsewhere.
+  do: Bring the machine back. Or else [replace it](repair.md#replace-one-machine), but only once its data exists elsewhere.
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
   do: Check that the provider runs, and that nothing is paused. If the message names another Machine, that one's deletion must end first.

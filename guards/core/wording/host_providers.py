@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_ready, is_state_unknown
 from guards.core.wording import commands
+from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Step, inspection_remedy
 from guards.shared.messages.sentences import as_sentence
 from guards.shared.naming import METAL3_PAUSED, PAUSED_ANNOTATION, RETIRED_HOST
@@ -48,6 +49,8 @@ def describe_host_fate(poll: Poll, machine: Machine) -> tuple[str, ...]:
 
     advice = host_advice(poll, machine)
     steps = [advice.retire, DISCONNECT_POWER]
+    if machine.scope is Scope.CONTROL_PLANE:  # its member can outlive its kubelet
+        steps.insert(0, Step("check that all other etcd members are healthy, because this one may still vote"))
     if advice.waits_for_host:
         steps.append(_bypass_provider_step(poll, machine))
     lines = [
@@ -82,7 +85,7 @@ def _general_advice(poll: Poll, machine: Machine) -> HostAdvice:
     )
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
-        f"object, or it is deleted too ({DEAD_HOST_PAGE})"
+        "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
     )
     repair = f"repair what keeps the provider from releasing the host of {machine.name}"
     describe = commands.kubectl(poll, f"describe {commands.format_resource(machine.infrastructure_ref)}")

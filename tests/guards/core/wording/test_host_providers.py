@@ -60,6 +60,11 @@ def test_host_is_off_before_its_provider_is_bypassed(kind):
     assert text.index("disconnect") < text.index("finalizers")
 
 
+def test_etcd_is_checked_before_a_control_plane_host_is_touched():
+    poll = make_poll(cp="off new new")
+    assert "etcd" in describe_host_fate(poll, poll.snapshot.find_machine("cp-1"))[2]
+
+
 @pytest.mark.parametrize("provider_id", ["", "sidero://--all", "sidero://a; rm b", "sidero://a/b", "other://s-1"])
 def test_no_host_is_guessed_from_an_unusable_provider_id(provider_id):
     lines = fate("MetalMachine", provider_id)
