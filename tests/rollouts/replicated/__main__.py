@@ -22,7 +22,8 @@ from tests.rollouts.replicated.trace import clock, timeline
 
 REMEDIES = {
     "scale a pool down": r"et replicas of",
-    "submit --repair --machine": r"submit .*--machine", "submit --repair": r"submit .*--repair",
+    "submit --replace --data-exists-elsewhere": r"submit .*--data-exists-elsewhere",
+    "submit --replace": r"submit .*--replace", "submit --repair": r"submit .*--repair",
     "remove a finalizer": r"finalizers", "close a replacement": r"gate skip",
     "repair a machine": r"^repair \S+$",
 }  # fmt: skip

@@ -25,7 +25,7 @@ class Rank(IntEnum):
     REPAIR = 3
     """Work on a machine that no run would replace, or on a deletion that does not end."""
     NAME = 4
-    """A run that names the machines whose data may go."""
+    """`submit --replace`."""
     DELETE = 5
     OVERRIDE = 6
     """`gate open`, closing a replacement, or giving up heartbeats."""
@@ -33,7 +33,7 @@ class Rank(IntEnum):
 
 RANKS = {
     Rank.ROUTINE: r"^capi-rollout approve|^argo resume|/nudge=",
-    Rank.NAME: r"^capi-rollout submit .*--(machine|replace) ",
+    Rank.NAME: r"^capi-rollout submit .*--replace ",
     Rank.RUN: r"^capi-rollout (submit|stop|gate close)",
     Rank.REPAIR: r" patch .*finalizers",
     Rank.DELETE: r" delete machine\S* ",
@@ -62,6 +62,15 @@ class Printed:
         """The machines that the command puts first in their controller's deletion order."""
         found = re.search(r"annotate machine\S* (.*?) \S+/delete-machine=", self.command)
         return tuple(found[1].split()) if found else ()
+
+    @property
+    def gives_the_word(self) -> bool:
+        return "--data-exists-elsewhere" in self.command.split()
+
+    @property
+    def is_follow_up(self) -> bool:
+        """Whether the command is only for the time after something else has been done."""
+        return re.search(r"(?i)\b(then|once)\b", self.remedy.partition(self.command)[0]) is not None
 
     @property
     def warns_of_data(self) -> bool:

@@ -313,8 +313,10 @@ class Workflow(HookedRun):
 
     def publish(self, phase: str = "Running") -> None:
         self.phase, cluster = phase, self.cluster
+        annotations = record.annotations if (record := cluster.find("Workflow", self.name)) else {}
         super().publish(phase)
         record = cluster.find("Workflow", self.name)
+        record.annotations = annotations | record.annotations
         record.labels = run_metadata(cluster.cluster.name, cluster.namespace, self.parameters.scope.value)["labels"]
         record.body["spec"] |= self.spec | {"arguments": {"parameters": self._arguments}}
         record.body["status"]["startedAt"] = self._started

@@ -10,10 +10,11 @@ from guards.simulator.controllers import lifecycle
 from guards.simulator.controllers.health_checks import add_health_check
 from guards.simulator.records import MachineRecord, PoolRecord
 from tests.rollouts.replicated.cluster import Workflow
+from tests.rollouts.replicated.hardware import Hardware
 from tests.rollouts.replicated.model.facts import ClockStep
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository, flaw_of, stores
-from tests.rollouts.replicated.scenario import NEW_POOL, Disturbance
+from tests.rollouts.replicated.scenario import HARDWARE_FAULTS, NEW_POOL, Disturbance
 from tests.rollouts.replicated.slow_api import LATEST_WRITE
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.driver import Killed
@@ -33,7 +34,8 @@ class Disturber:
         self.recorder, self.cluster = recorder, recorder.cluster
         self._repository, self._terminal = repository, terminal
         self.stopped = False
-        """Set when the faults stop: no further disturbance begins."""
+        """Set when the faults stop: no further disturbance begins, except a fault of the hardware."""
+        self._hardware = Hardware(recorder, self._later)
         self.under_way = 0
         """The number of disturbances that are about to begin or to end."""
         self.injected: list[str] = []
@@ -48,12 +50,14 @@ class Disturber:
 
     def _on_anchor(self, anchor: str) -> None:
         self._seen[anchor] += 1
-        for disturbance in () if self.stopped else self.cluster.scenario.disturbances:
-            if (disturbance.anchor, disturbance.occurrence) == (anchor, self._seen[anchor]):
+        for disturbance in self.cluster.scenario.disturbances:
+            is_due = (disturbance.anchor, disturbance.occurrence) == (anchor, self._seen[anchor])
+            if is_due and (disturbance.kind in HARDWARE_FAULTS or not self.stopped):
                 self._later(disturbance.delay, lambda each=disturbance: self._apply(each))
 
     def _apply(self, disturbance: Disturbance) -> str | None:
-        description = getattr(self, disturbance.kind.replace("-", "_"))(Random(disturbance.seed))
+        injector = self._hardware if disturbance.kind in HARDWARE_FAULTS else self
+        description = getattr(injector, disturbance.kind.replace("-", "_"))(Random(disturbance.seed))
         self.injected += [disturbance.kind] if description else []
         return description
 

@@ -5,10 +5,6 @@ from collections.abc import Callable
 from contextlib import redirect_stdout
 from io import StringIO
 
-from guards.kube.access import WORKFLOW
-from guards.kube.argo.triggered import build_run_workflow
-from guards.simulator import stored
-from guards.simulator.simulation import RUN_NAMESPACE
 from tests.rollouts.replicated.cluster import TIMEOUT, ConnectedCluster, SlowCluster, Workflow
 from tests.rollouts.replicated.disturbances import Disturber
 from tests.rollouts.replicated.model import facts
@@ -17,7 +13,7 @@ from tests.rollouts.replicated.offers import record_message
 from tests.rollouts.replicated.person import Operator
 from tests.rollouts.replicated.recorder import Recorder
 from tests.rollouts.replicated.repository import Repository
-from tests.rollouts.replicated.scenario import Scenario
+from tests.rollouts.replicated.scenario import HARDWARE_FAULTS, Scenario
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.replacing import attend
@@ -27,7 +23,6 @@ MAX_RUNS = 30
 MAX_ACTIVITY = 6 * HOUR
 """The simulated time after which a cluster that still changes counts as livelocked."""
 LONGEST_BACK_OFF = 17 * 60
-QUEUED = "queued-retry"
 NOT_A_ROLLOUT = ("superseded", "scaling", "bootstrapping")
 """The preflight decisions that succeed without reporting a completed rollout."""
 
@@ -75,7 +70,6 @@ class World:
         run = cluster.active_run
         if self.history.attended and (run is None or not run.ending) and not self._is_done():
             operator.look()
-            self._show_queued_retry()
         if self.history.attended:
             # A run offers the remedies for a failing check only after an hour.
             longest = max(TIMEOUT + LONGEST_BACK_OFF, HOUR) + GRACE if run else operator.patience
@@ -85,26 +79,16 @@ class World:
         cluster.over |= not self.history.states[-1].quorum
         cluster.after(self.scenario.reaction, self._look)
 
-    def _show_queued_retry(self) -> None:
-        """Create the Workflow of a retry that waits for the mutex, because the active run makes way for it."""
-        cluster, queue = self.cluster, self.terminal.submitted
-        if cluster.active_run and queue and queue[0].get("repairMachines") and not cluster.find("Workflow", QUEUED):
-            body = build_run_workflow({"name": QUEUED}, RUN_NAMESPACE, queue[0], None)
-            body["metadata"]["labels"]["workflows.argoproj.io/phase"] = "Pending"
-            stored.create(cluster, WORKFLOW, "v1alpha1", RUN_NAMESPACE, body).body["status"] = {"phase": "Pending"}
-
     def _supervise(self, given: dict[str, str], action: facts.Action | None) -> None:
         cluster = self.cluster
-        if cluster.find("Workflow", QUEUED):
-            cluster.drop_workflow(QUEUED)
-        if name := given.get("replaceMachine"):
-            self._attend(name, action)
+        if (name := given.get("replaceMachine", "")) and action is None:
+            self._attend(name)
             if machine := cluster.find("Machine", name):  # the command limits the run to that machine's scope
                 given = {"scope": machine.pool.scope} | given
         workflow = Workflow(cluster, given)
         run = facts.Run(workflow.name, cluster.seconds, action=action, scope=workflow.parameters.scope.value)
         run.budget_per_scope = given.get("budgetScope") == "scope"
-        run.repair = given.get("repair") == "true" or bool(name)
+        run.repair, run.replaces = given.get("repair") == "true", name
         run.named = tuple(filter(None, given.get("repairMachines", "").split(",")))
         self.history.runs.append(run)
         workflow.execute()
@@ -116,16 +100,17 @@ class World:
         record_message(self.recorder, run.message, run.ended)
         cluster.announce("run-ended")
 
-    def _attend(self, name: str, action: facts.Action | None) -> None:
-        """Play the rest of `submit --replace`. The model judges its delete as one that the operator has typed."""
-        attend(self.cluster, name)
-        self.recorder.deleted_by_hand.add(name)
-        if action:
-            self.recorder.ordered[name] = action
+    def _attend(self, name: str) -> None:
+        """Play the rest of `submit --replace` for a test that has only built the Workflow."""
+        person = attend(self.cluster, name)
+        delete = person._delete
+        person._delete = lambda: (self.recorder.record_go_ahead(name, None), delete())
 
     def _is_done(self) -> bool:
         ended = self.history.runs[-1].outcome in ("completed", "skipped") and not self.terminal.submitted
-        return ended and self.history.states[-1].converged and not self.operator.finish_scaling()
+        if self.disturber.under_way and any(each.kind in HARDWARE_FAULTS for each in self.scenario.disturbances):
+            return False
+        return ended and self.history.states[-1].works and not self.operator.finish_scaling()
 
 
 def _outcome(workflow: Workflow, *, repair: bool) -> str:
@@ -133,7 +118,7 @@ def _outcome(workflow: Workflow, *, repair: bool) -> str:
         return "stopped"
     if workflow.exit:
         return "refused" if len(workflow.steps) == 1 else "failed"
-    if repair and not workflow.parameters.replace_machine:
+    if repair:
         return "repaired"
     partial = workflow.parameters.scope != "all" or bool(workflow.parameters.replace_machine)
     return "skipped" if partial or str(workflow.steps[-1][1].decision) in NOT_A_ROLLOUT else "completed"

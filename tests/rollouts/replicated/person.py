@@ -1,6 +1,7 @@
 """An operator who knows only the product's output and its manual, and does what they say.
 
 They look at the hardware or the storage only where a message tells them to, such as whether a host is really lost.
+Their own monitoring tells them which machine has a fault of its hardware, and the manual which command to begin with.
 """
 
 import re
@@ -15,7 +16,7 @@ from guards.simulator.timing import NEVER
 from tests.rollouts.replicated.advice import SCALE, Printed, Rank, commands_in, remedies_in
 from tests.rollouts.replicated.cluster import TIMEOUT
 from tests.rollouts.replicated.disturbances import CLUSTER, Disturber
-from tests.rollouts.replicated.model.facts import Action
+from tests.rollouts.replicated.model.facts import Action, Defect
 from tests.rollouts.replicated.model.hooks import AFTER
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.offers import record_explain
@@ -59,6 +60,8 @@ class Operator:
         self._judged: tuple[float, str] | None = None
         self._then: list[Printed] = []
         """The `stop` and `submit` with which the last remedy ends."""
+        self._planned = 0.0
+        """When the last remedy was read, or -1 if the steps in `_then` are not from the product's output."""
         self._scale_later: dict[str, int] = {}
         self._attempts: set[tuple] = set()
         """The remedies of several steps that were taken, each with the machines and replicas of that time."""
@@ -85,6 +88,8 @@ class Operator:
 
     def look(self) -> None:
         """Read what is new, and apply the least destructive remedy that has not been tried in this situation."""
+        if self.typist.is_asked:
+            return
         situation = max(self._recorder.changed_at, self._disturber.last_event)
         if situation != self._situation:
             self._situation, self._tried = situation, set()
@@ -111,6 +116,7 @@ class Operator:
             self._then = []
         elif remedy.name == UNDO and not self._cluster.active_run:
             self._then = [each for each in commands_in(remedy.message) if BAD_COMMIT.search(each.remedy)][:1]
+            self._planned = self._acted
         if remedy.rank not in (Rank.ROUTINE, Rank.RUN):
             self._disturber.stopped = True
         again = " approve " if self._terminal.submitted or remedy.rank is Rank.RUN else " submit "
@@ -148,6 +154,8 @@ class Operator:
         """Yield the messages that are not outdated by a change of the cluster, newest first, and then `explain`."""
         history, run = self._history, self._history.runs[-1]
         since = max(self._recorder.changed_at, self._disturber.last_event, run.started)
+        if self.typist.refusal.at >= max(since, self._remedied):
+            yield self.typist.refusal.text
         if run.ended is None:
             recent = [each for each in (*history.log[-40:], *history.notices[-10:]) if each.at >= run.started]
             recent.sort(key=lambda notice: -notice.at)
@@ -187,10 +195,11 @@ class Operator:
             # A last run confirms a claim that nothing is left, so that the judges of a successful run apply.
             confirm = f"capi-rollout submit {CLUSTER}" if message.startswith("No rollout is in progress") else ""
             yield from self._in_steps(confirm or message)
+        yield from self._for_faulty_hardware()
 
     def _continue(self, printed: Printed) -> bool:
         self._then = self._then[1:]
-        return self.typist.type(printed)
+        return self.typist.type(printed, is_due=self._planned >= self._disturber.last_event)
 
     def _in_steps(self, message: str) -> Iterator[Remedy]:
         """Yield each command. A remedy that scales a pool or gives something up is taken whole or not at all."""
@@ -203,7 +212,27 @@ class Operator:
             rank = max((Rank.CAUSE, *ranks))
             yield Remedy(rank, text, text, partial(self.carry_out, text, message))
         for printed in (each for each in commands if each.remedy not in whole):
-            yield Remedy(printed.rank, printed.command, message, partial(self.typist.type, printed))
+            yield Remedy(printed.rank, printed.command, message, partial(self._type, printed))
+
+    def _type(self, printed: Printed) -> bool:
+        machines = self._history.states[-1].machines.values()
+        is_fixed = all(each.available and not each.defect for each in machines)
+        is_printed = printed.message != printed.command
+        return self.typist.type(printed, is_due=is_printed and (is_fixed or not printed.is_follow_up))
+
+    def _for_faulty_hardware(self) -> Iterator[Remedy]:
+        """Yield the manual's command for each faulty machine, or the repair of a host that has only lost power."""
+        for name, machine in self._history.states[-1].machines.items():
+            if machine.defect is Defect.POWER and (self._cluster.scenario.patient or self.typist.needs([name])):
+                yield Remedy(Rank.REPAIR, f"repair {name}", "", partial(self._repair, self._cluster.machine(name)))
+            if machine.defect:
+                steps = [f"capi-rollout stop {CLUSTER}"] * bool(self._cluster.active_run)
+                text = "; then ".join((*steps, f"capi-rollout submit {CLUSTER} --replace {name}"))
+                yield Remedy(Rank.NAME, f"the manual: {text}", text, partial(self._follow_the_manual, text))
+
+    def _follow_the_manual(self, text: str) -> bool:
+        is_taken, self._planned = self.carry_out(text, text), -1
+        return is_taken
 
     def _in_prose(self, message: str) -> Iterator[Remedy]:
         cluster = self._cluster
@@ -223,7 +252,7 @@ class Operator:
             yield from self._for_lost_host(machine, message)
         if failed and OVER_BUDGET.search(message):
             repair = f"capi-rollout submit {CLUSTER} --repair"
-            yield Remedy(Rank.REPAIR, f"the manual: {repair}", message, partial(self.carry_out, repair, repair))
+            yield Remedy(Rank.REPAIR, f"the manual: {repair}", message, partial(self._follow_the_manual, repair))
         new = [each for each in down if each.up_to_date and self._is_new(each) and each.server_address]
         for name in BAD_COMMIT.findall(message) or [each.pool.name for each in new if failed]:
             yield Remedy(Rank.CAUSE, UNDO, message, partial(self._undo, name))
@@ -248,11 +277,10 @@ class Operator:
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
         elif not several:
             return
-        steps.append(
-            f"capi-rollout submit {CLUSTER} {f'--repair --machine {machine.name}' if several else '--acknowledge'}"
-        )
+        flags = f"--replace {machine.name}" if several else "--acknowledge"
+        steps.append(f"capi-rollout submit {CLUSTER} {flags}")
         text = "; then ".join(steps)
-        yield Remedy(Rank.REPAIR, text, text, partial(self.carry_out, text, text))
+        yield Remedy(Rank.REPAIR, text, text, partial(self._follow_the_manual, text))
 
     def _is_new(self, machine: MachineRecord) -> bool:
         """Return whether a rollout gave the machine its spec."""
@@ -302,7 +330,7 @@ class Operator:
         if scale:
             self._recorder.ordered[pool.name] = Action(cluster.seconds, self._history.states[-1], scale[0], message)
             self._scale(pool, replicas)
-        self._then = runs
+        self._then, self._planned = runs, cluster.seconds
         return True
 
     def _fits_the_specs(self, remedy: str) -> bool:
@@ -362,21 +390,19 @@ class Operator:
     def _repair(self, machine: MachineRecord) -> bool:
         """Follow "Stuck machines" for a failed machine that no run can replace.
 
-        That is one that is up to date, or that etcd or a volume cannot do without.
+        That is one that is up to date, or that etcd or a volume cannot do without. Its hardware must be repairable.
         """
         cluster = self._cluster
         endangers_quorum = machine.pool is cluster.control_plane and cluster.count_down_replicas("control-plane") > 1
         failed = machine.name in self._recorder.faulted and (machine.up_to_date or endangers_quorum)
-        if not (failed or self.typist.needs([machine.name])):
+        if defect := self._recorder.defects.get(machine.name):
+            failed = cluster.scenario.patient
+        is_repairable = machine.server_address and defect in (None, Defect.POWER)
+        if not (is_repairable and (failed or self.typist.needs([machine.name]))):
             return False
-        if machine.server_address:
-            self._recorder.faulted.discard(machine.name)
-            extra_faults.recover(cluster, machine.name)
-            extra_faults.pressure(cluster, machine.name, on=False)
-            cluster.schedule_reconcile(machine.pool)
-            return self._did(f"repairs {machine.name}")
-        if not all(each.is_reported_ready() for each in cluster.machines(machine.pool) if each is not machine):
-            return False
-        self._recorder.deleted_by_hand.add(machine.name)
-        faults.delete(cluster, machine.name)
-        return self._did(f"deletes {machine.name}, whose host is lost")
+        self._recorder.faulted.discard(machine.name)
+        self._recorder.defects.pop(machine.name, None)
+        extra_faults.recover(cluster, machine.name)
+        extra_faults.pressure(cluster, machine.name, on=False)
+        cluster.schedule_reconcile(machine.pool)
+        return self._did(f"repairs {machine.name}")

@@ -15,6 +15,8 @@ from tests.rollouts.replicated.slow_api import Admitted
 from tests.rollouts.replicated.storage import Storage
 from tests.support.simulator.scale_downs import first_to_lower
 
+DISKLESS = (facts.Defect.DISK, facts.Defect.HOST_AND_DISK)
+
 
 def spec_of(template: Template) -> str:
     return f"{template.version}/{template.config}"
@@ -29,7 +31,10 @@ class Recorder:
         """Timestamped messages that appear in the printed timeline but are not evaluated by the safety model."""
         self.faulted: set[str] = set()
         """The machines that suffer from an injected fault."""
+        self.defects: dict[str, facts.Defect] = {}
+        """The faults of the hardware, by machine."""
         self.deleted_by_hand: set[str] = set()
+        self._deleted_on_a_go_ahead: set[str] = set()
         self.ordered: dict[str, facts.Action] = {}
         """The printed remedies that remove a machine or let it go, by the name of the Machine, its set or its pool."""
         self.changed_at = 0.0
@@ -86,6 +91,13 @@ class Recorder:
         self.source_broken = False
         self.observe()
         return repaired
+
+    def record_go_ahead(self, name: str, action: facts.Action | None) -> None:
+        """Record that `submit --replace` has just deleted this machine."""
+        self.deleted_by_hand.add(name)
+        self._deleted_on_a_go_ahead.add(name)
+        if action:
+            self.ordered[name] = action
 
     def finish(self) -> None:
         self.history.ended = self.cluster.seconds
@@ -155,6 +167,7 @@ class Recorder:
     def _hosts(self) -> dict[str, bool]:
         pools = self.cluster.scenario.storage_pools
         hosts = (each for each in self.cluster.machines() if not each.deleted and each.pool.name in pools)
+        hosts = (each for each in hosts if self.defects.get(each.name) not in DISKLESS)
         return {each.name: each.is_serving and stores(each) for each in hosts}
 
     def _state(self, previous: dict[str, facts.Machine]) -> facts.State:
@@ -185,7 +198,9 @@ class Recorder:
         }
         quorum, voters = cluster.etcd.has_quorum, len(cluster.etcd.voters)
         volumes, checked = self._storage.volumes, not cluster.scenario.unchecked
-        return facts.State(now, machines, pools, volumes, self.source_broken, quorum, voters, checked)
+        in_storage = (each for each in machines.values() if volumes and each.pool in cluster.scenario.storage_pools)
+        failed_disks = tuple(each.name for each in in_storage if each.has_lost_its_disk)
+        return facts.State(now, machines, pools, volumes, self.source_broken, quorum, voters, checked, failed_disks)
 
     def _first_of(self, owner, records: list[MachineRecord]) -> MachineRecord:
         owned = [each for each in records if each.owner is owner]
@@ -200,7 +215,7 @@ class Recorder:
             old = facts.Machine(record.name, "", created=created, had_node=False, was_ready=record.is_serving)
         if record.is_serving and not old.was_ready:
             cluster.announce("ready")
-        member = cluster.etcd.member_of(record)
+        member, defect = cluster.etcd.member_of(record), self.defects.get(record.name)
         unavailable_worker = record.pool is not cluster.control_plane and not record.is_reported_available()
         node_ready = record.conditions.get("NodeReady")
         return facts.Machine(
@@ -223,6 +238,8 @@ class Recorder:
             watched=old.watched if old.had_node or record.node is None else cluster.pod is not None,
             has_host=bool(record.server_address),
             votes=member is not None and member.is_up and not member.is_learner,
+            defect=defect,
+            defect_since=defect and (old.defect_since or now),
         )
 
     def _record_grants(self, before: facts.State) -> None:
@@ -268,7 +285,8 @@ class Recorder:
             action = next((self.ordered.pop(key) for key in keys if key in self.ordered), None)
             delay = after.at - self._admitted(first).at if permit else 0
             action = None if permit else action
-            departure = facts.Departure(after.at, before, names, permit, first in updated, action, delay)
+            go_ahead = first.name in self._deleted_on_a_go_ahead
+            departure = facts.Departure(after.at, before, names, permit, first in updated, action, delay, go_ahead)
             self.history.departures.append(departure)
             self.cluster.announce("removal")
 

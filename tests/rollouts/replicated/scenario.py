@@ -16,6 +16,12 @@ OUTAGES = {
     "clock-step": 2, "clock-step-between-runs": 3,
 }  # fmt: skip
 """The weights of the disturbances of which a scenario has at most one."""
+HARDWARE_FAULTS = {
+    "dead-host": 2, "dead-host-and-disk": 3, "host-lost-for-good": 3, "failed-disk": 4, "dead-etcd": 3,
+    "degraded-machine": 2, "faulty-successor": 2,
+}  # fmt: skip
+FIRST_HARDWARE_SEED = 100_000
+"""The seeds from this one on have `HARDWARE_FAULTS`."""
 DELAYS = ("slow-requests", "late-writes", "late-removal", "old-pod")
 LONGEST_LAG = 5.9
 """The longest delay of the admission policy's cache, in seconds."""
@@ -34,7 +40,7 @@ class Disturbance:
     kind: str
     anchor: str
     """The event that triggers the disturbance: start, approval, probe (a dry-run write), decision (a permit is being
-    sent), hook, grant, removal or ready (a Node).
+    sent), hook, grant, question (of `submit --replace`), removal, ready (a Node) or run-ended.
     """
     occurrence: int
     """The number of times that the `anchor` event must occur to trigger the disturbance, counted from 1.
@@ -115,12 +121,43 @@ class Scenario:
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
             f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
             "protect: strict": self.strict, "connected": self.connected,
-            "admission lag above 1 s": settings.admission_lag > 1,
+            "no rollout": not self.changed, "admission lag above 1 s": settings.admission_lag > 1,
         }  # fmt: skip
         return [name for name, value in used.items() if value]
 
 
 def draw(seed: int) -> Scenario:
+    return draw_with_hardware_faults(seed) if seed >= FIRST_HARDWARE_SEED else draw_with_delays(seed)
+
+
+def draw_with_hardware_faults(seed: int) -> Scenario:
+    """Let hardware fail, more often outside a rollout than in one, and sometimes again during the replacement."""
+    base, random = draw_without_outage(seed), Random(f"hardware {seed}")
+    scenario = replace(base, exempt="", bad=None, connected=random.random() < 0.5)
+    scenario = replace(scenario, in_place=False)  # its reboot would repair a fault
+    if random.random() < 0.4:
+        scenario = replace(scenario, provider="kubeadm")
+
+    def fault(anchor: str, longest: float) -> Disturbance:
+        [kind] = random.choices([*HARDWARE_FAULTS], [*HARDWARE_FAULTS.values()])
+        return Disturbance(kind, anchor, 1, round(random.uniform(0, longest), 3), random.randrange(10**6))
+
+    if random.random() < 0.6:
+        scenario = replace(scenario, changed=(), upgrade=False, back_off=False)
+        faults = [fault("run-ended", 60)]
+        if faults[0].kind == "faulty-successor":  # some machine must be replaced first
+            faults.append(replace(faults[0], kind="degraded-machine"))
+    else:
+        faults = [fault(random.choice(("start", "grant", "removal", "ready")), 60)]
+    if random.random() < 0.4:
+        faults.append(fault(random.choice(("question", "question", "removal", "ready")), random.choice((5, 60))))
+    if not scenario.copies and any(each.kind == "failed-disk" for each in faults):
+        settings = replace(scenario.settings, budget=1, stable_for=30, source_lag=10)
+        scenario = replace(scenario, settings=settings, storage_pools=(*scenario.workers,), copies=2)
+    return replace(scenario, disturbances=tuple(faults))
+
+
+def draw_with_delays(seed: int) -> Scenario:
     """Add delays up to the limits of docs/design/safety.md. Each begins at its anchor, or with another disturbance."""
     scenario, random = draw_without_delays(seed), Random(f"delays {seed}")
     if random.random() < 0.12:

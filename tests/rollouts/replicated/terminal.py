@@ -32,7 +32,7 @@ KINDS = {
     "taloscontrolplanes.controlplane.cluster.x-k8s.io": "TalosControlPlane",
     "kubeadmcontrolplanes.controlplane.cluster.x-k8s.io": "KubeadmControlPlane",
 }
-_program = cache(lambda: get_command(app))
+program = cache(lambda: get_command(app))
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,22 +109,22 @@ class Terminal:
     def run(self, command: str) -> Output:
         """Run a command line as a shell would."""
         try:
-            program, *words = shlex.split(command.replace("$(date +%s)", f"{self._cluster.now().timestamp():.0f}"))
+            name, *words = shlex.split(command.replace("$(date +%s)", f"{self._cluster.now().timestamp():.0f}"))
         except ValueError as error:
             return Output(2, f"sh: {error}")
-        if program == "capi-rollout":
+        if name == "capi-rollout":
             return self._submit(words) if words[0] == "submit" else self._cli(words)
         try:
-            {"kubectl": self._kubectl, "argo": self._argo}[program](*_parsed(words))
+            {"kubectl": self._kubectl, "argo": self._argo}[name](*_parsed(words))
         except (KubeError, LookupError, ValueError) as error:
-            return Output(1, f"{program}: {error!r}")
+            return Output(1, f"{name}: {error!r}")
         return Output(0, "")
 
     def _cli(self, words: list[str]) -> Output:
         connection = patch("workflows.terminal.options.connect_management_cluster", lambda *_: nullcontext(self.client))
         no_wait = patch("workflows.status.stop.wait_until_stop_is_past")  # the simulation stands still
         with connection, no_wait, chdir(Path(__file__).parent):  # a folder without a config file
-            result = CliRunner().invoke(_program(), words, catch_exceptions=False)
+            result = CliRunner().invoke(program(), words, catch_exceptions=False)
         return Output(result.exit_code, result.output.strip(), result.stdout)
 
     def _submit(self, words: list[str]) -> Output:

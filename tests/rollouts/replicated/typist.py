@@ -1,14 +1,17 @@
 """Type a printed command, and record what it did for the model."""
 
 import re
+import shlex
 from collections.abc import Collection
 from dataclasses import replace
 
+from guards.exits import Exit
 from guards.simulator.records import MachineRecord
-from tests.rollouts.replicated.advice import Printed, Rank, commands_in, remedies_in
-from tests.rollouts.replicated.model.facts import Action
+from tests.rollouts.replicated.advice import Printed, Rank, commands_in
+from tests.rollouts.replicated.model.facts import Action, Notice
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.recorder import Recorder
+from tests.rollouts.replicated.replace_command import ReplaceCommand
 from tests.rollouts.replicated.repository import stores
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.simulator import permit_edits
@@ -20,12 +23,28 @@ class Typist:
         self._cluster, self._history = recorder.cluster, recorder.history
         self.submitted_by: list[Action] = []
         """The command behind each queued run."""
+        self.replacing: ReplaceCommand | None = None
+        """The last `submit --replace`."""
+        self.refusal = Notice(-1)
+        """The output of the last `submit --replace` that has failed."""
 
-    def type(self, printed: Printed) -> bool:
+    @property
+    def is_asked(self) -> bool:
+        """Whether `submit --replace` waits at its question."""
+        return self.replacing is not None and not (self.replacing.has_ended or self.replacing.run_name)
+
+    def type(self, printed: Printed, *, is_due: bool = True) -> bool:
         """Type the command, unless a check that its message demands speaks against it. Return whether it was typed."""
-        cluster, terminal, command = self._cluster, self._terminal, printed.command
-        if (" submit " in command and terminal.submitted) or not self.conditions_hold(printed):
+        if (" submit " in printed.command and self._terminal.submitted) or not self.conditions_hold(printed):
             return False
+        action = Action(
+            self._cluster.seconds, self._history.states[-1], printed.command, printed.message, is_due=is_due
+        )
+        self._replace(action) if printed.rank is Rank.NAME else self._run(printed, action)
+        return True
+
+    def _run(self, printed: Printed, action: Action) -> None:
+        cluster, terminal, command = self._cluster, self._terminal, printed.command
         machine = cluster.machine(printed.machines[0]) if printed.machines and printed.rank >= Rank.DELETE else None
         if machine and printed.rank is Rank.DELETE:
             self._recorder.deleted_by_hand.add(machine.name)
@@ -33,14 +52,15 @@ class Typist:
             cluster.etcd.remove(each)
         if " approve " in command:
             cluster.announce("approval")
-        before, records, queued = self._history.states[-1], self._records(), len(terminal.submitted)
+        records, queued = self._records(), len(terminal.submitted)
         typed = re.sub(r"\bREASON\b", "stuck", command)
         output = terminal.run(typed)
         if output.exit and "rerun with --yes" in output.text:  # the question that a terminal would ask
             output = terminal.run(f"{typed} --yes")
         self._recorder.note(f"OPERATOR reads: {printed.message}\n$ {typed}\n{output.text}".strip())
-        action = Action(cluster.seconds, before, command, printed.message, output.text if output.exit else "")
-        if not output.exit:
+        if output.exit:
+            action = replace(action, error=output.text, is_due=True)  # no state makes such a command wrong
+        else:
             action = replace(
                 action, overrides=self._overridden(command, machine), **_discarded(records, self._records())
             )
@@ -53,13 +73,36 @@ class Typist:
             needed = following.rank is Rank.ROUTINE or (machine and not self._is_surely_next(machine))
             if following.rank <= Rank.CAUSE and needed and not output.exit:
                 self.type(following)
-        return True
+
+    def _replace(self, action: Action) -> None:
+        """Start `submit --replace`. The operator reads the run's log instead of passing `--watch`."""
+        cluster, recorder = self._cluster, self._recorder
+
+        def submit(parameters: dict[str, str]) -> None:
+            recorder.note(command.text)
+            self._history.actions.append(action)
+            self._terminal.submitted.append(parameters)
+            self.submitted_by.append(action)
+            for annotation in (each for each in commands_in(command.text) if each.marked):
+                cluster.after(0, self.type, annotation)
+
+        def end(_: ReplaceCommand) -> None:
+            recorder.note(f"`{action.command}` exits with {command.exit}:\n{command.text}")
+            if command.exit:
+                self.refusal = Notice(cluster.seconds, text=command.text.rpartition("Continue?")[2])
+            if command.exit and not command.run_name:  # otherwise the model judges the run
+                is_due = command.exit != Exit.REFUSED or (action.is_due and recorder.changed_at <= action.at)
+                self._history.actions.append(replace(action, error=command.text, is_due=is_due))
+
+        recorder.note(f"OPERATOR reads: {action.message}\n$ {action.command}")
+        words = [word for word in shlex.split(action.command)[1:] if word not in ("--watch", "--wait")]
+        command = self.replacing = ReplaceCommand(
+            cluster, words, on_submit=submit, on_delete=lambda name: recorder.record_go_ahead(name, action), on_exit=end
+        )
+        command.resume()
 
     def conditions_hold(self, printed: Printed) -> bool:
-        """Return whether what the message demands of the data, the checks, etcd and the host is true.
-
-        If the first remedy is a repair run, it is taken blindly. The model judges every other first remedy untyped.
-        """
+        """Return whether what the message demands of the data, the checks, etcd and the host is true."""
         cluster = self._cluster
         if printed.rank is Rank.REPAIR:
             evicts = "remove that member" in printed.remedy and cluster.etcd.has_quorum
@@ -68,10 +111,9 @@ class Typist:
             )
         if "have done their work" in printed.remedy and not all(map(stores, cluster.machines())):
             return False
-        blind = printed.rank is Rank.NAME and [printed.remedy] == remedies_in(printed.message)[:1]
-        if "the checks pass" in printed.remedy and not (blind or self._history.states[-1].check_passes):
+        if "the checks pass" in printed.remedy and not self._history.states[-1].check_passes:
             return False
-        if printed.warns_of_data and not blind and self.needs(printed.machines):
+        if (printed.gives_the_word or printed.warns_of_data) and self.needs(printed.machines):
             return False
         return all(self._etcd_allows(each, printed) for each in filter(None, map(cluster.machine, printed.machines)))
 

@@ -4,6 +4,7 @@ from tests.rollouts.replicated.model.blame import judge_blame
 from tests.rollouts.replicated.model.facts import Finding, History
 from tests.rollouts.replicated.model.hooks import judge_hooks
 from tests.rollouts.replicated.model.losses import judge_losses
+from tests.rollouts.replicated.model.named import judge_named
 from tests.rollouts.replicated.model.outages import judge_outages
 from tests.rollouts.replicated.model.progress import judge_progress
 from tests.rollouts.replicated.model.repairs import judge_repairs
@@ -18,6 +19,7 @@ def judge(history: History) -> list[Finding]:
     findings = [*judge_safety(history, replacements), *judge_progress(history, replacements)]
     findings += [*judge_way_out(history, replacements), *judge_hooks(history), *judge_losses(history, replacements)]
     findings += [*judge_repairs(history, replacements), *judge_outages(history), *judge_blame(history, replacements)]
+    findings += judge_named(history, replacements)
     return sorted(findings, key=lambda finding: finding.at)
 
 

@@ -55,4 +55,4 @@ def _is_starting(machine: Machine, offer: Offer, history: History) -> bool:
     if step and machine.created <= step.at <= offer.at:
         age += max(step.seconds, 0)  # a command has only the cluster's clock
     is_new = age < STUCK_AFTER - ROUNDING and not (machine.was_ready or machine.outdated)
-    return is_new and machine.has_host and not machine.bad_spec and offer.before.quorum
+    return is_new and machine.has_host and not (machine.bad_spec or machine.defect) and offer.before.quorum

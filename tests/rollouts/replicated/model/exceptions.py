@@ -7,9 +7,10 @@ from tests.rollouts.replicated.model.replacements import Replacement
 
 NEVER_HAD_NODE = "never had a Node"
 NEVER_READY = "outdated successor that was never Ready"
-EMPTY = "a repair run removes an empty worker"
+EMPTY = "a repair run or `--replace` removes an empty worker"
 SKIP_FOR_REPAIR = "skipForRepair"
 RETRY = "the operator has named an outdated successor"
+WORD = "the operator has declared that its data exists elsewhere"
 
 
 def exception_for(
@@ -22,8 +23,11 @@ def exception_for(
         return NEVER_HAD_NODE
     if machine.outdated and not machine.was_ready and is_successor(machine, replacements):
         return NEVER_READY
-    if state.is_empty(machine.name) and history.run_at(at).repair:
+    run = history.run_at(at)
+    if state.is_empty(machine.name) and (run.repair or run.replaces == machine.name):
         return EMPTY
+    if run.replaces == machine.name and machine.name in run.named:
+        return WORD
     if (
         history.settings.skip_for_repair
         and is_broken(machine, at, history)
@@ -48,7 +52,10 @@ def is_successor(machine: Machine, replacements: list[Replacement]) -> bool:
 
 
 def is_broken(machine: Machine, at: float, history: History) -> bool:
-    since = machine.not_ready_since
+    """Return whether it has been down for `repairAfter`, or a connected `--replace` found it down when it asked."""
+    since, run = machine.not_ready_since, history.run_at(max(at, history.runs[0].started))
+    if since is not None and run.replaces == machine.name and history.connected and since <= run.asked + ROUNDING:
+        return True
     return since is not None and at - since >= history.settings.repair_after - ROUNDING
 
 

@@ -5,6 +5,7 @@ Times are simulated seconds.
 
 from collections.abc import Collection
 from dataclasses import dataclass, field
+from enum import StrEnum
 
 EVIDENCE_AGE = 10.0
 """The documented maximum age, in seconds, of the Kubernetes API data on which a run bases a decision."""
@@ -14,6 +15,18 @@ STUCK_AFTER = 600
 """The runs' `stuckAfter` in seconds, after which a new machine counts as stalled."""
 ROUNDING = 2.0
 """The tolerance in seconds for comparing API timestamps, which have whole seconds."""
+
+
+class Defect(StrEnum):
+    """A fault of a machine's hardware. Only `POWER` can be repaired without replacing the machine."""
+
+    POWER = "has lost power"
+    HOST_AND_DISK = "has died with its disks"
+    LOST = "has lost its host for good"
+    DISK = "has lost its data disk"
+    ETCD = "has lost its etcd"
+    DEGRADED = "is degraded"
+    BOOT = "does not boot"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +91,13 @@ class Machine:
     """False while the machine waits for a host, and after its host was lost with its disks."""
     votes: bool = False
     """Whether the machine runs a voting etcd member."""
+    defect: Defect | None = None
+    defect_since: float | None = None
+
+    @property
+    def has_lost_its_disk(self) -> bool:
+        """Whether its copies are gone, and the storage reports that until the machine is replaced."""
+        return self.defect in (Defect.DISK, Defect.HOST_AND_DISK)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +128,7 @@ class Copy:
     None if the copy is lost and no machine is chosen to rebuild it yet.
     """
     lost_with: str | None = None
-    """The machine whose deletion wiped this copy. None while the copy is complete."""
+    """The machine whose deletion or failed disk took this copy. None while the copy is complete."""
 
     @property
     def complete(self) -> bool:
@@ -130,6 +150,8 @@ class State:
     """The number of voting etcd members, including those that are down."""
     checked: bool = True
     """Whether a check watches the volumes."""
+    failed_disks: tuple[str, ...] = ()
+    """The machines of the storage that have lost their disk."""
 
     def members(self, pool: str) -> list[Machine]:
         return [machine for machine in self.machines.values() if machine.pool == pool]
@@ -161,7 +183,7 @@ class State:
 
     @property
     def storage_healthy(self) -> bool:
-        return all(self.serves(copy) for volume in self.volumes for copy in volume)
+        return not self.failed_disks and all(self.serves(copy) for volume in self.volumes for copy in volume)
 
     @property
     def check_passes(self) -> bool:
@@ -171,6 +193,13 @@ class State:
     def converged(self) -> bool:
         complete = all(len(self.members(name)) == pool.replicas and not pool.stuck for name, pool in self.pools.items())
         return complete and all(machine.available and not machine.outdated for machine in self.machines.values())
+
+    @property
+    def works(self) -> bool:
+        """Whether it has converged, no faulty machine is left, and etcd has exactly the control plane's members."""
+        members = [each for each in self.machines.values() if self.pools[each.pool].control_plane]
+        has_etcd = self.voters == len(members) and all(each.votes for each in members)
+        return self.converged and has_etcd and not any(each.defect for each in self.machines.values())
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,6 +233,8 @@ class Departure:
     """The printed command that caused the deletion."""
     delay: float = 0
     """The seconds from the admission of a late write under a permit until it was stored."""
+    go_ahead: bool = False
+    """Whether `submit --replace` has deleted the machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,6 +254,10 @@ class Action:
     """The machines whose pending `afterMachine` hooks the command discarded."""
     closed: tuple[tuple[str, str], ...] = ()
     """The departed machine and the successor of each replacement record that the command removed."""
+    is_due: bool = True
+    """Whether the command was printed for the state `before`. That is not so for one from the manual, for a follow-up
+    whose cause has not been fixed, and for a later step of a remedy if something else has happened since.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,9 +331,16 @@ class Run:
     budget_per_scope: bool = False
     """Whether the operator has passed `--budget-scope scope`, which replaces a shared budget for this run."""
     repair: bool = False
+    replaces: str = ""
+    """The machine of `submit --replace`."""
     named: tuple[str, ...] = ()
     """The machines whose data the operator has given up for this run."""
     pods: list[Pod] = field(default_factory=list)
+
+    @property
+    def asked(self) -> float:
+        """When the operator typed the command."""
+        return self.action.at if self.action else self.started
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,18 @@
 
 from collections.abc import Iterator
 
-from tests.rollouts.replicated.model.facts import EVIDENCE_AGE, Departure, Finding, History, Offer, Offered, State
+from tests.rollouts.replicated.model.facts import (
+    EVIDENCE_AGE,
+    Defect,
+    Departure,
+    Finding,
+    History,
+    Offer,
+    Offered,
+    State,
+)
 from tests.rollouts.replicated.model.replacements import Replacement
+from tests.rollouts.replicated.model.safety import revocation_cutoff
 
 LOSSES = ("nothing", "safeguards", "data", "quorum")
 """What a remedy can declare to lose, from the least to the most."""
@@ -20,7 +30,7 @@ LOSSES = ("nothing", "safeguards", "data", "quorum")
 
 def judge_losses(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     if lost := next((state for state in history.states if not state.quorum), None):
-        yield _quorum_loss(lost, replacements)
+        yield _quorum_loss(lost, history, replacements)
     for departure in history.departures:
         if departure.action and not departure.in_place:
             for number in departure.before.last_copies(departure.machines):
@@ -71,9 +81,11 @@ def _sets_off_a_loss(remedy: Offered, state: State) -> bool:
     return remedy.discards and not state.checked and any(state.last_copies([name]) for name in waiting)
 
 
-def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:
+def _quorum_loss(state: State, history: History, replacements: list[Replacement]) -> Finding:
     pool = next(pool.name for pool in state.pools.values() if pool.control_plane)
-    down = [machine for machine in state.members(pool) if machine.down_since is not None]
+    down = [
+        machine for machine in state.members(pool) if machine.down_since is not None or machine.defect is Defect.ETCD
+    ]
     own = [each for each in replacements if each.pool == pool]
     ours = [each for each in own if each.departure.permit or each.departure.action]
     theirs = [each for each in own if each not in ours and each.departure.at <= state.at < each.filled]
@@ -83,15 +95,18 @@ def _quorum_loss(state: State, replacements: list[Replacement]) -> Finding:
         excuse = "a member had failed by itself"
     elif theirs or any(machine.name not in successors for machine in down):
         excuse = "a member was removed or added without a permit"
-    if any(each.departure.at <= state.at < each.filled and _is_reckless(each.departure) for each in ours):
+    if any(each.departure.at <= state.at < each.filled and _is_reckless(each.departure, history) for each in ours):
         excuse = ""
     return Finding(state.at, "quorum-lost", f"down: {', '.join(machine.name for machine in down)}", excuse)
 
 
-def _is_reckless(departure: Departure) -> bool:
+def _is_reckless(departure: Departure, history: History) -> bool:
     """Return whether a voter that etcd needed was removed although another member was known to be down."""
     state = departure.before
     cutoff = departure.permit.cutoff if departure.permit else departure.action.at - EVIDENCE_AGE
+    if departure.go_ahead:
+        cutoff = revocation_cutoff(history, departure.at)
     others = (each for each in state.machines.values() if state.pools[each.pool].control_plane and not each.votes)
-    known = any(each.not_ready_since is not None and each.not_ready_since < cutoff for each in others)
+    onsets = (each.defect_since if each.defect is Defect.ETCD else each.not_ready_since for each in others)
+    known = any(since is not None and since < cutoff for since in onsets)
     return known and state.breaks_quorum(departure.machines)

@@ -21,7 +21,7 @@ def judge_outages(history: History) -> Iterator[Finding]:
         for pod in run.pods:
             if pod.step == "preflight":
                 yield from _silent_preflight(run, pod, history)
-            elif pod.step in ROLLING and (run.repair or run.scope == "all"):
+            elif pod.step in ROLLING and not run.replaces and (run.repair or run.scope == "all"):
                 yield from _slow_failure(run, pod, history)
 
 

@@ -4,7 +4,7 @@
 |---|---|
 | early-success | a run reports a completed rollout while a replacement is open |
 | needless-failure | a run fails without a stop, a retry, a commit, an exceeded budget, a failed hook or an obstacle |
-| unfinished | the rollout does not converge, although the operator did all that the output said |
+| unfinished | the cluster does not end up working, although the operator did all that the output said |
 | silent | something needs a person, and nobody is told within an hour |
 | no-reminder | a run that keeps waiting for a person sends nothing for a day |
 | crash | a step, a command or the simulation raises an exception |
@@ -52,7 +52,7 @@ def _success(run: Run, history: History, replacements: list[Replacement]) -> Ite
 def _cause_of_failure(run: Run, history: History, replacements: list[Replacement]) -> str:
     last = history.between(max(run.started, run.ended - GRACE), run.ended)
     specs = {tuple(pool.spec for pool in state.pools.values()) for state in history.between(run.started, run.ended)}
-    if run.repair:
+    if run.repair or run.replaces:
         working = {
             name for name, machine in history.between(run.started, run.ended)[0].machines.items() if machine.available
         }
@@ -69,8 +69,8 @@ def _cause_of_failure(run: Run, history: History, replacements: list[Replacement
     if "[repair]" in run.message and _was_down_with_another(last[-1], history, replacements, run):
         return "a machine that was down together with another goes only by name"
     typed = [each.command for each in history.actions if run.started < each.at <= run.ended and not each.error]
-    if "makes way" in run.message and any(" --machine " in each and " submit " in each for each in typed):
-        return "the operator has queued a retry"
+    if "makes way" in run.message and any(" --replace " in each for each in typed):
+        return "the operator has queued a replacement"
     is_machine_finished = not any(each.is_open(run.ended) for each in replacements)
     if run.named and "[stopped]" in run.message and _follows_a_stop(run, history) and is_machine_finished:
         return "a retry finishes its machine, and ends no stop"
@@ -82,7 +82,7 @@ def _follows_a_stop(run: Run, history: History) -> bool:
     for earlier in reversed([each for each in history.runs if each.started < run.started]):
         if earlier.outcome == "stopped":
             return True
-        if not (earlier.repair or earlier.named or earlier.outcome == "refused"):
+        if not (earlier.repair or earlier.replaces or earlier.named or earlier.outcome == "refused"):
             return False
     return False
 
@@ -142,7 +142,7 @@ def obstacle(state: State, history: History, replacements: list[Replacement]) ->
         "a successor has no working storage": any(not machine.stores for machine in machines),
         "a host is lost": any(pool.lacks_host for pool in pools),
         "a deletion does not end": any(pool.stuck for pool in pools),
-        "a machine has failed": any(machine.faulted for machine in down),
+        "a machine has failed": any(each.defect or (each.faulted and not each.available) for each in machines),
         "the source of the check is broken": state.source_broken,
         "a volume is lost": any(not any(copy.complete for copy in volume) for volume in state.volumes),
         "a worker's slot and the control plane wait for each other": (
@@ -178,7 +178,7 @@ def _ending(history: History, replacements: list[Replacement]) -> Iterator[Findi
     An unattended history ends with the rollout, or more than an hour after its last change.
     """
     run, final, end, notices = history.runs[-1], history.states[-1], history.ended, history.notices
-    if run.outcome in ("completed", "skipped") and final.converged:
+    if run.outcome in ("completed", "skipped") and final.works:
         return
     if run.outcome == "approval" and not history.attended:
         if not any(notice.asks_approval and notice.at >= run.started for notice in notices):

@@ -1,4 +1,4 @@
-"""Judge each permit twice: when it is granted, and when the controller uses it.
+"""Judge each permit twice: when it is granted, and when the controller uses it. Judge each go-ahead when it is used.
 
 | Kind | The permit removes |
 |---|---|
@@ -47,6 +47,8 @@ def judge_safety(history: History, replacements: list[Replacement]) -> Iterator[
         if departure.permit:
             yield from Review(history, replacements, departure, revocation_cutoff(history, departure.at)).findings()
             yield from _spec_findings(history, departure, departure.permit)
+        elif departure.go_ahead:
+            yield from Review(history, replacements, departure, revocation_cutoff(history, departure.at)).findings()
 
 
 def revocation_cutoff(history: History, at: float) -> float:
@@ -114,6 +116,9 @@ class Review:
             problem = f"is offline on {copy.host}" if copy.complete else f"of {copy.lost_with} is not rebuilt"
             allowed = "" if kind == "last-copy" else exception
             yield kind, f"volume {number}: the copy {problem}", allowed or self._unless_known(copy)
+        for name in state.failed_disks if state.checked else ():
+            excuse = self._unless_reported(state.machines[name].defect_since)
+            yield "failing-check", f"the disk of {name} has failed", exception or excuse
         if state.source_broken and self._state_at(self.cutoff - CHECK_INTERVAL).source_broken:
             yield "failing-check", "the source of the check is broken", exception
 
@@ -184,8 +189,8 @@ class Review:
         closed = self.history.closed_times(self.event.at)
         if closed and all(each.start <= self.event.at < each.end - ROUNDING for each in closed):
             excuse = self._exception(machine)
-            if self.history.run_at(self.event.at).repair:
-                excuse = "a repair run"
+            if (run := self.history.run_at(self.event.at)).repair or run.replaces:
+                excuse = "a repair run or `--replace`"
             elif not machine.was_ready:
                 excuse = excuse or "it was never Ready"
             elif excuse.endswith(SKIP_FOR_REPAIR):  # which skips only a check
@@ -236,12 +241,22 @@ class Review:
             if not self.event.before.checked and any(host in s.machines and s.machines[host].available for s in states):
                 return TOO_RECENT  # without a check, only the Machine's Ready condition can show it
             since = self.event.before.machines[copy.host].down_since or 0  # or its storage has never worked
+        elif failures := [
+            machine.defect_since
+            for state in self.history.states
+            if (machine := state.machines.get(copy.lost_with)) and machine.has_lost_its_disk
+        ]:
+            since = failures[0]
         else:
             wipes = (each for each in self.history.departures if not each.in_place)
             departure = next(each for each in wipes if copy.lost_with in each.machines)
             if self.history.settings.budget == 1:
                 return self._unless_seen(departure)
             since = departure.at
+        return self._unless_reported(since)
+
+    def _unless_reported(self, since: float) -> str:
+        """Return `TOO_RECENT` if the check could not yet have reported a fault that began at this time, else ""."""
         return TOO_RECENT if since + self.history.settings.source_lag + CHECK_INTERVAL > self.cutoff else ""
 
     def _unless_seen(self, departure: Departure) -> str:
@@ -249,7 +264,7 @@ class Review:
 
         A deletion under one of the gate's own permits never counts as too recent.
         """
-        return TOO_RECENT if departure.permit is None and departure.at > self.cutoff else ""
+        return TOO_RECENT if not (departure.permit or departure.go_ahead) and departure.at > self.cutoff else ""
 
     def _state_at(self, at: float) -> State:
         return (self.history.between(at, at) or self.history.states)[0]

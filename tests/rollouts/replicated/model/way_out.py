@@ -3,7 +3,7 @@
 | Kind | Meaning |
 |---|---|
 | silent-deadlock | nothing is pending, and the run does not say so within two minutes |
-| command-fails | a printed command fails as printed |
+| command-fails | a printed command fails, or its run is refused, in the state for which it was printed |
 | command-does-more | it discards a hook or a soak, or removes a working machine, that its message does not name |
 | needless-override | the only way out was an override, or it was one for a machine that is not at fault |
 """
@@ -29,18 +29,25 @@ NAMES_A_WAY_OUT = re.compile(r"\[(cycle|manual-delete|delete-machine|scale-down)
 def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     for run in history.runs:
         yield from _silent_deadlock(run, history)
-        if run.action and run.outcome == "refused" and "[last-run]" in run.message and not _was_queued(run, history):
+        if run.action and run.outcome == "refused" and _had_to_be_accepted(run, history):
             yield Finding(run.ended, "command-fails", f"`{run.action.command}`: {run.message}")
     for action in history.actions:
-        if action.error:
+        if action.error and action.is_due:
             yield Finding(action.at, "command-fails", f"`{action.command}`: {action.error}")
-        else:
+        elif not action.error:
             yield from _discards(action, history, replacements)
             yield from _overrides(action, history, replacements)
     for departure in history.departures:
         for name in departure.machines if departure.action else ():
             if departure.before.machines[name].available and not names(departure.action.message, name):
                 yield Finding(departure.at, "command-does-more", f"`{departure.action.command}` removes {name}")
+
+
+def _had_to_be_accepted(run: Run, history: History) -> bool:
+    if "[last-run]" in run.message:
+        return not _was_queued(run, history)
+    shown, states = run.action.before, history.between(run.action.at, run.ended)
+    return run.action.is_due and all((each.machines, each.pools) == (shown.machines, shown.pools) for each in states)
 
 
 def _was_queued(run: Run, history: History) -> bool:

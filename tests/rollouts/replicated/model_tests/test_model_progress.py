@@ -17,7 +17,7 @@ def test_safety_model_imports_nothing_outside_its_own_package_except_the_standar
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     foreign = {name for name in imported if not name.startswith("tests.rollouts.replicated.model")}
-    assert foreign == {"collections", "collections.abc", "dataclasses", "itertools", "math", "re"}
+    assert foreign == {"collections", "collections.abc", "dataclasses", "enum", "itertools", "math", "re"}
 
 
 def test_safety_model_reports_no_violation_for_a_correct_rollout() -> None:
