@@ -23,6 +23,7 @@ def assert_named(text: str) -> None:
 @pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 def test_member_that_dies_during_a_replacement(provider):
     site = Installation(provider=provider)
+    site.plan("cp-4", provision=600)
     start(site, "cp")
     site.live(5)
     faults.cut_power(site, "cp-2")
