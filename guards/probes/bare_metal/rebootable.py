@@ -2,7 +2,7 @@
 
 Sidero wipes a released host by power-cycling it, so a host without a BMC normally fails the `hosts` precondition. With
 `rebootFreed`, the run reboots such a host through the Talos API instead. The host passes if the Talos installation at
-one of its addresses reports the host's own UUID.
+one of its addresses reports the host's own UUID. The host of a dead machine that `--replace` names need not answer.
 """
 
 from collections.abc import Iterable
@@ -13,6 +13,7 @@ from guards.core.gate.preconditions.host_supply import machines_to_replace
 from guards.core.gate.preconditions.hosts import Host, HostProblem, HostState, Inventory
 from guards.core.model import Machine
 from guards.core.remediation.credential import unusable_credential_reason
+from guards.core.wording.host_providers import may_have_dead_host
 from guards.probes.context import ProbeContext
 from guards.shared.naming import talosconfig_key
 from guards.shared.values import TalosInstallation
@@ -37,6 +38,9 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
     problems: dict[str, HostProblem] = {}
     if talos is not None:  # only a pod has the credential; elsewhere, the probe reports the hosts as not checked
         problems = _identify_hosts(context, talos, to_reboot, addresses)
+        for host in to_reboot:
+            if _is_reset_by_hand(context, outdated_machines[host.machine_name]):
+                problems.pop(host.name, None)
 
     hosts = []
     for host in inventory.hosts:
@@ -47,6 +51,11 @@ def allow_rebootable_hosts(context: ProbeContext, inventory: Inventory) -> Inven
         else:
             hosts.append(host)
     return replace(inventory, hosts=tuple(hosts))
+
+
+def _is_reset_by_hand(context: ProbeContext, machine: Machine) -> bool:
+    """Return whether a person replaces this dead machine by name. The run asks them to reset a host that is silent."""
+    return machine.name == context.parameters.replace_machine and may_have_dead_host(machine)
 
 
 def _is_to_be_rebooted(host: Host, outdated_machines: dict[str, Machine]) -> bool:
