@@ -53,7 +53,7 @@ def supervise(
     phases = _Phases(poller, session, remediator, notifier)
     while True:
         poll = phases.update_state(run_state, snapshot)
-        if phases.needs_fresh_preconditions(poll):
+        if poller.adopt_means(poll) or phases.needs_fresh_preconditions(poll):
             run_state = poll.run_state
             snapshot = poller.poll(full_read=True)
             continue

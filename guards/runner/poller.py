@@ -14,8 +14,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from guards.core.gate.machines.named import uses_permit
 from guards.core.heartbeats import Heartbeats
 from guards.core.model import Snapshot
+from guards.core.poll import Poll
 from guards.core.workloads import WorkloadSource
 from guards.exits import Exit
 from guards.kube.access import Kind
@@ -73,6 +75,13 @@ class Poller:
             snapshot = self.call_with_retries(lambda: self._read(self._changed_kinds))
         self._changed_kinds = frozenset()
         return snapshot
+
+    def adopt_means(self, poll: Poll) -> bool:
+        """Tell the probes how `--replace` removes its machine. Return True if they have examined the wrong spec."""
+        if self.prober is None or self.prober.by_permit == uses_permit(poll):
+            return False
+        self.prober.by_permit = uses_permit(poll)
+        return True
 
     def call_with_retries[T](self, request: Callable[[], T]) -> T:
         """Return the result of the read-only call `request`, retrying through outages."""

@@ -75,7 +75,7 @@ def run_preflight(environment: Environment, parameters: Parameters) -> Result:
     snapshot = first_poll(environment, parameters, poller)
     uses_lease = has_lease(environment, parameters, poller, verbs=["get"])
     workflow_state = read_workflow_state(environment, parameters, poller)
-    poll = build_poll(RunState(started_at=snapshot.taken_at, workflow=workflow_state), snapshot, parameters)
+    poll = _begin(poller, RunState(started_at=snapshot.taken_at, workflow=workflow_state), snapshot)
     can_record_request = uses_lease and bool(parameters.workflow_uid)
     is_request_recorded = False
 
@@ -131,6 +131,14 @@ def _record_last_copies(environment: Environment, poller: Poller, poll: Poll) ->
     """Remember the machines that a refused run has found down together, as its first step would have."""
     if names := last_copy_names(poll):
         poller.call_with_retries(lambda: add_last_copies(environment.cluster, poll.parameters, names))
+
+
+def _begin(poller: Poller, run_state: RunState, snapshot: Snapshot) -> Poll:
+    """Return the first poll, with the preconditions of the spec that a successor would get."""
+    poll = build_poll(run_state, snapshot, poller.observer.parameters)
+    if poller.adopt_means(poll):
+        return build_poll(poll.run_state, poller.poll(full_read=True), poll.parameters)
+    return poll
 
 
 def _decide(

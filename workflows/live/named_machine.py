@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from guards.core.gate.machines.named import note_named_machine
+from guards.core.gate.conditions.means import note_named_machine
 from guards.exits import Exit
 from guards.shared.runs import RunKind
 from workflows.live.replacements import known_open_replacements

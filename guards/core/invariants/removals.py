@@ -87,6 +87,15 @@ def names_to_wipe(snapshot: Snapshot, pool: Pool, permit: Permit) -> list[str]:
     return [machine.name for machine in picked if is_available(machine)]
 
 
+def find_only_target(snapshot: Snapshot, pool: Pool, permit: Permit) -> Machine | None:
+    """Return the one machine that the permit removes, whichever machines fail meanwhile. None if there is no such."""
+    if permit.kind == MACHINE:
+        return next((machine for machine in snapshot.machines_in_pool(pool) if is_permit_for(permit, machine)), None)
+    members = _machines_in_set(snapshot, pool, permit.uid)
+    first = [machine for machine in members if machine.has_delete_annotation] or members
+    return first[0] if len(first) == 1 and permit.min_replicas == len(members) - 1 else None
+
+
 def takes_a_used_machine(snapshot: Snapshot, pool: Pool, permit: Permit, never_ready_names: Set[str]) -> bool:
     """Return whether the permit removes a machine that has been in service, whichever one the controller picks."""
 

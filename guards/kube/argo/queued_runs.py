@@ -47,8 +47,7 @@ def _parse_queued_run(workflow: Object) -> QueuedRun | None:
         return None
     if get_str(workflow, "spec", "shutdown") or stops_after_machine(workflow):
         return None
-    is_retry = arguments.get("repair") != "true" and not arguments.get("replaceMachine")
-    names = arguments.get("repairMachines", "") if is_retry else ""
+    names = "" if arguments.get("repair") == "true" else arguments.get("repairMachines", "")
     return QueuedRun(
         name=get_str(workflow, "metadata", "name"),
         retried_names=tuple(name.strip() for name in names.split(",") if name),

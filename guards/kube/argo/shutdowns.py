@@ -124,6 +124,11 @@ def is_unattended(workflow: Object, parameters: Parameters, server_now: datetime
     return attended_until is None or attended_until <= server_now
 
 
+def was_attended(workflow: Object) -> bool:
+    """Return whether a command has promised to wait for the run's go-ahead, even if that promise has ended."""
+    return bool(get_str(workflow, "metadata", "annotations", ATTENDED_UNTIL))
+
+
 def not_rolling_reason(workflow: Object, record: RequestRecord, parameters: Parameters, step: str) -> str | None:
     """Return why this pod may not take a further machine down, or None if it may."""
     if takes_no_machine(workflow, record):

@@ -81,13 +81,18 @@ def go_ahead(name: str) -> Permit:
         (go_ahead("w-2"), "w-2", {"cp": OLD, "windows": "22:00 2h"}, set()),
         (go_ahead("w-1"), "w-2", {}, {"named"}),
         (go_ahead("w-2"), "", {}, {"named"}),
-        (CP_1, "cp-1", {"cp": OLD}, {"named"}),
+        (CP_1, "cp-1", {"cp": OLD, "windows": "22:00 2h"}, set()),
+        (CP_1, "cp-2", {"cp": OLD}, {"named"}),
         (WORKER, "w-1", {"w": OLD}, {"named"}),
+        (WORKER, "w-1", {"w": "old+broken old old"}, {"named"}),
+        (WORKER, "w-1", {"w": "old+marked old old", "cp": OLD}, set()),
+        (WORKER, "w-2", {"w": "old+marked old old"}, {"named"}),
+        (WORKER, "w-1", {"w": "old+marked old+marked old"}, {"named"}),
         (go_ahead("w-2"), "w-2", {"w": OLD, "permits": [OTHER_POOL], "x": OLD}, {"budget"}),
         (OTHER_POOL, "", {"x": OLD, "permits": [go_ahead("w-2")]}, {"budget"}),
     ],
 )
-def test_named_machine_alone_gets_a_go_ahead_which_counts_like_a_permit(new, named, state, expected) -> None:
+def test_named_machine_alone_gets_a_permit_or_a_go_ahead_which_counts_like_one(new, named, state, expected) -> None:
     assert violated(new, replaceMachine=named, **state) == expected
 
 

@@ -24,7 +24,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
 from guards.shared.durations import format_duration
-from guards.shared.runs import RunKind
 
 
 def last_copy_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -33,7 +32,7 @@ def last_copy_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Findin
     The run ends once the machine has been down for `repairAfter`.
     """
     protected_names = last_copy_names(poll)
-    if poll.parameters.kind is RunKind.REPAIR or not protected_names or is_named_retry(poll, pool, removal):
+    if not protected_names or is_named_retry(poll, pool, removal):
         return
 
     for machine in removal_candidates(poll, pool, removal):

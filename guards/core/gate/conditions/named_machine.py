@@ -1,27 +1,22 @@
-"""Decide what a run with `--replace` refuses, and what its go-ahead waits for besides the usual holds.
+"""Decide what a run with `--replace` refuses, and what its machine waits for besides the usual holds.
 
 A refusal is something that waiting does not change, such as a pool that would create no successor. The command, the
-preflight and every poll until the deletion ask for the refusals, so a change in between revokes the go-ahead.
+preflight and every poll until the deletion ask for the refusals, so a change in between revokes the permit or go-ahead.
 """
 
 from collections.abc import Iterator
 
+from guards.core.gate.conditions.means import choose_means, means_refusals
 from guards.core.gate.conditions.shown import changed_since_submission, later_commit_refusals
-from guards.core.gate.conditions.successors import find_creation_blockers
-from guards.core.gate.machines.accounting import is_gate_open, living_machines_in_set, usable_permits
-from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
+from guards.core.gate.machines.accounting import is_gate_open, usable_permits
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.named import (
     machine_to_delete,
     named_machine,
-    named_pool,
-    old_set_of,
     own_go_aheads,
     started_replacement,
-    with_successor_version,
 )
-from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Removal
 from guards.core.gate.replacements.records import other_replacements
@@ -37,7 +32,6 @@ from guards.shared.runs import RunKind
 
 LAST_COPY_KEY = "last-copy"
 """The key of the refusal that `--machine` lifts."""
-STORE_CREDENTIAL = "store an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)"
 
 
 def replace_refusals(poll: Poll) -> list[Finding]:
@@ -46,17 +40,17 @@ def replace_refusals(poll: Poll) -> list[Finding]:
         return []
     if contradictions := list(_contradictions(poll)):
         return contradictions
-    machine, pool = machine_to_delete(poll), named_pool(poll)
+    machine, means = machine_to_delete(poll), choose_means(poll)
     if machine is None:
         return list(_unknown_machine_refusals(poll))
-    if pool is None:
+    if means is None:
         text = f"{machine.name} {machine.orphan_reason}, so Cluster API would create no successor"
         return [_refusal(text, commands.repair_remedy(poll, machine))]
 
+    pool = means.pool
     refusals = [*_authority_refusals(poll, pool), *_successor_refusals(poll, pool, machine)]
     refusals += later_commit_refusals(poll, pool, machine)
-    if pool.scope is Scope.CONTROL_PLANE:
-        refusals += _control_plane_refusals(poll, pool, machine)
+    refusals += means_refusals(poll, means)
     return refusals or list(_last_copy_refusals(poll, machine))
 
 
@@ -121,32 +115,6 @@ def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Fi
     if paused := (f"Cluster {cluster.name}",) if cluster.paused else pool.paused_object_names:
         resume = safe_remedy("resume what is paused", commands.cli(poll, "release"))
         yield _refusal(f"{join_truncated(paused)} is paused, {no_successor}", resume)
-    if _has_surplus(poll, pool, machine):
-        wait = safe_remedy(f"let {pool} finish its scale-down or its rollout first", commands.cli(poll, "explain"))
-        yield _refusal(f"{pool} has more machines than it wants, {no_successor}", wait)
-    if pool.scope is Scope.WORKERS:
-        for blocker in find_creation_blockers(poll, with_successor_version(pool, machine)):
-            roll_out = new_run_remedy(commands.submit_everything(poll), text="roll out the pending change instead")
-            yield _refusal(f"{machine.name} would get no successor: {blocker.text}", roll_out)
-
-
-def _has_surplus(poll: Poll, pool: Pool, machine: Machine) -> bool:
-    """Return whether the pool or the machine's MachineSet is too large, or is about to be scaled down."""
-    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    if max(len(machines), sum(machine_set.replicas for machine_set in pool.machine_sets)) > pool.replicas:
-        return True
-    own_sets = [machine_set for machine_set in pool.machine_sets if machine_set.uid == machine.machine_set_uid]
-    return any(len(living_machines_in_set(poll.snapshot, pool, own)) > own.replicas for own in own_sets)
-
-
-def _control_plane_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Finding]:
-    """Refuse if etcd needs the machine's vote, which it keeps while it is wiped, or if etcd cannot be asked."""
-    if pool.replicas < MIN_CONTROL_PLANE_REPLICAS:
-        scale_up = safe_remedy(f"add hosts, and scale {pool} to {MIN_CONTROL_PLANE_REPLICAS} first")
-        yield _refusal(f"replicas is {pool.replicas}, so etcd has no quorum without {machine.name}", scale_up)
-    elif problem := poll.snapshot.talos_access_problem:
-        store = safe_remedy(STORE_CREDENTIAL)
-        yield _refusal(f"etcd cannot be asked whether it can lose {machine.name}: {problem}", store)
 
 
 def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
@@ -175,8 +143,8 @@ def give_up_remedy(poll: Poll, machine: Machine) -> Remedy:
     return new_run_remedy(command, text=f"if its data exists elsewhere, replace {machine.name}", loss=Risk.DATA)
 
 
-def go_ahead_holds(poll: Poll, removal: Removal) -> Iterator[Finding]:
-    """Withhold the go-ahead after a refusal, and while a controller may remove another machine of any pool."""
+def named_machine_holds(poll: Poll, removal: Removal) -> Iterator[Finding]:
+    """Hold the machine after a refusal, and while a controller may remove another machine of any pool."""
     yield from replace_refusals(poll)
     for permit in usable_permits(poll):
         if permit != removal.permit:
@@ -190,11 +158,13 @@ def go_ahead_holds(poll: Poll, removal: Removal) -> Iterator[Finding]:
 
 def describe_successor(poll: Poll) -> str:
     """Say which spec the named machine's successor gets. Empty once the machine is being deleted."""
-    machine, pool = machine_to_delete(poll), named_pool(poll)
-    if machine is None or pool is None:
+    means = choose_means(poll)
+    if means is None:
         return ""
-    changes = join_truncated(machine.outdated_reasons)
-    if old_set := old_set_of(pool, machine):
+    pool, changes = means.pool, join_truncated(means.machine.outdated_reasons)
+    if not means.has_successor:
+        return f"it gets no successor, because {pool} has been scaled down"
+    if old_set := means.old_set:
         return f"its successor gets the old spec of MachineSet {old_set.name}, and stays outdated ({changes})"
     if changes:
         return f"its successor gets the new spec of {pool} ({changes})"

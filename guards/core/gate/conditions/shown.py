@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from guards.core.gate.machines.named import is_on_delete
+from guards.core.gate.machines.named import is_on_delete, uses_permit
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, Pool
@@ -17,7 +17,7 @@ def later_commit_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[
     """Refuse to give the successor a spec that was committed after the person had been told which one it gets."""
     submitted_at, pin = poll.run_state.workflow.submitted_at, poll.run_state.pinned_pools.get(pool.uid)
     may_get_new_spec = machine.outdated_reasons if pool.scope is Scope.CONTROL_PLANE else is_on_delete(pool)
-    if submitted_at is None or not may_get_new_spec:
+    if submitted_at is None or not (may_get_new_spec or uses_permit(poll)):
         return
     if (pool.spec_changed_at and pool.spec_changed_at > submitted_at) or (pin and pin.generation != pool.generation):
         text = f"{pool} has changed since this run was submitted, and the successor of {machine.name} would get that"

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.conditions.maintenance import maintenance_holds
-from guards.core.gate.conditions.named_machine import go_ahead_holds
+from guards.core.gate.conditions.named_machine import named_machine_holds
 from guards.core.gate.conditions.priority import skips_the_queue, skips_the_schedule
 from guards.core.gate.conditions.repairs import repair_holds
 from guards.core.gate.conditions.retries import retry_holds
@@ -39,8 +39,8 @@ def _repair_run_holds(request: PermitRequest) -> Iterator[Finding]:
 
 
 def _named_machine(request: PermitRequest) -> Iterator[Finding]:
-    if request.removal.permit.go_ahead_of:
-        yield from go_ahead_holds(request.poll, request.removal)
+    if request.poll.parameters.kind is RunKind.REPLACE:
+        yield from named_machine_holds(request.poll, request.removal)
 
 
 def _under_maintenance(request: PermitRequest) -> Iterator[Finding]:
@@ -131,10 +131,7 @@ FOR_A_HEALTH_CHECK: Mapping[Loss, tuple[Hold, ...]] = {
     Loss.HEALTHY: _FOR_A_WORKER_THAT_IS_UP,
 }
 """What applies in place of `BY_LOSS` to a MachineHealthCheck's deletion, in every kind of run."""
-NOT_IN_A_REPAIR_RUN: tuple[Hold, ...] = (rollout_order_holds, one_machine_per_pool_holds, budget_holds)
-"""The holds that `_repair_run_holds` replaces."""
-NOT_FOR_A_GO_AHEAD: tuple[Hold, ...] = (_no_successor, _possible_last_copy)
-"""The holds that `_named_machine` replaces."""
+_BUDGET: tuple[Hold, ...] = (one_machine_per_pool_holds, budget_holds)
 
 LAST: tuple[Hold, ...] = (_possible_last_copy, _failed_precondition)
 """Further holds for every removal. They can end the run, so they come last: an open replacement finishes first."""
@@ -150,9 +147,21 @@ def find_holds(request: PermitRequest) -> Iterator[Finding]:
 
     if loss is Loss.BROKEN and not skips_the_queue(request.poll, request.removal):
         loss = Loss.DEGRADED  # beside another replacement, a broken machine waits for its turn
+    replaced = set(_replaced_holds(request))
     for hold in (*FIRST, *BY_LOSS[loss], *LAST):
-        if request.poll.parameters.kind is RunKind.REPAIR and hold in NOT_IN_A_REPAIR_RUN:
-            continue
-        if request.removal.permit.go_ahead_of and hold in NOT_FOR_A_GO_AHEAD:
-            continue
-        yield from hold(request)
+        if hold not in replaced:
+            yield from hold(request)
+
+
+def _replaced_holds(request: PermitRequest) -> Iterator[Hold]:
+    """Yield the holds whose place `_repair_run_holds` or `_named_machine` takes in this kind of run."""
+    kind, removal = request.poll.parameters.kind, request.removal
+    if kind.rolls_out:
+        return
+    yield _possible_last_copy
+    if kind is RunKind.REPAIR:
+        yield from (rollout_order_holds, *_BUDGET)
+    elif removal.takes_only_unavailable and request.poll.is_repairing:
+        yield from _BUDGET  # machines that are down already must not wait for each other
+    if removal.permit.go_ahead_of:
+        yield _no_successor

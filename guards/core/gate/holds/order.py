@@ -81,7 +81,7 @@ def _broken_successor_goes_first(request: PermitRequest) -> Iterator[Finding]:
     if pool.scope is not Scope.WORKERS or removal.takes_only_unavailable or is_named_retry(poll, pool, removal):
         return
 
-    if removal.permit.go_ahead_of:
+    if poll.parameters.kind is RunKind.REPLACE:
         return  # this run replaces no other machine
     rank = fault_rank(poll, pool)
     for other in poll.snapshot.pools:
@@ -149,7 +149,7 @@ def has_new_template(poll: Poll, pool: Pool) -> bool:
     if pool.scope is not Scope.WORKERS or not pinned:
         return False
     if poll.parameters.kind is RunKind.REPLACE:
-        return False  # a worker's successor comes from its own MachineSet
+        return False  # it is refused if the successor would get the new template
     if pool.is_topology_managed:
         return False  # Cluster API's topology controller changes the control plane first by itself
     if pool.uid in pinned and pinned[pool.uid].template_fingerprint == pool.template_fingerprint:

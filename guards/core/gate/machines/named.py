@@ -1,21 +1,21 @@
 """The one machine that a run with `--replace` may take, and its removal.
 
-No controller removes this *named* machine. The run gives a go-ahead instead of a permit, and the person who has
-submitted the run deletes the Machine. Cluster API then creates the successor, as after any other deletion.
+Usually no controller removes this *named* machine. The run then gives a go-ahead instead of a permit, and the person
+who has submitted the run deletes the Machine. Cluster API creates the successor, as after any other deletion.
+`conditions.means` chooses between the two.
 """
 
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import due_machines, is_down
-from guards.core.gate.machines.removals import Loss, Removal, classify_loss
+from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.observations import NamedMachine
 from guards.core.permits import MACHINE, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
-from guards.core.run_state import RunState
 from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
 from guards.shared.runs import RunKind
@@ -28,8 +28,27 @@ def named_machine(poll: Poll) -> Machine | None:
     pin = poll.run_state.named_machine
     for machine in poll.snapshot.machines:
         if machine.name == poll.parameters.replace_machine and (pin is None or pin.uid == machine.uid):
-            return machine
+            return None if is_updated_in_place(poll, machine) else machine
     return None
+
+
+def uses_permit(poll: Poll) -> bool:
+    """Return whether the run has chosen to let Cluster API remove the named machine."""
+    pin = poll.run_state.named_machine
+    return pin is not None and pin.uses_permit
+
+
+def is_updated_in_place(poll: Poll, machine: Machine) -> bool:
+    """Return whether Cluster API has used the run's permit to update the machine, which is then its own successor."""
+    updated_at = machine.update_changed_at
+    has_begun = updated_at is not None and updated_at >= poll.run_started_at and not machine.outdated_reasons
+    return uses_permit(poll) and has_begun
+
+
+def is_deserted(poll: Poll) -> bool:
+    """Return whether the run needs a command that waits for it, or has had one, and none does."""
+    workflow = poll.run_state.workflow
+    return workflow.is_unattended and (workflow.was_attended or not uses_permit(poll))
 
 
 def machine_to_delete(poll: Poll) -> Machine | None:
@@ -55,16 +74,14 @@ def is_named_replacement(poll: Poll, record: Replacement) -> bool:
     return record.has_begun_to_remove(poll.parameters.replace_machine)
 
 
-def note_named_machine(poll: Poll) -> RunState:
-    """Pin the named machine at the run's first poll, and note whether it is down until it leaves."""
-    if poll.parameters.kind is not RunKind.REPLACE:
-        return poll.run_state
+def updated_pin(poll: Poll) -> NamedMachine:
+    """Return what the run remembers of the named machine after this poll."""
     pin = poll.run_state.named_machine or _first_pin(poll)
     if machine := machine_to_delete(poll):
         pin = replace(pin, was_down=is_down(machine, poll))
     elif not pin.pool_key and (record := started_replacement(poll)):
         pin = replace(pin, pool_key=record.pool_key)  # the run has inferred that somebody deleted it earlier
-    return replace(poll.run_state, named_machine=pin)
+    return pin
 
 
 def _first_pin(poll: Poll) -> NamedMachine:
@@ -76,15 +93,8 @@ def _first_pin(poll: Poll) -> NamedMachine:
     return NamedMachine(uid="", pool_key=next(iter(pool_keys), ""))
 
 
-def named_removal(poll: Poll, pool: Pool) -> Removal | None:
-    """Return the removal of the named machine if it is in this pool, and somebody is there to delete it."""
-    machine = machine_to_delete(poll)
-    if machine is None or machine not in poll.snapshot.machines_in_pool(pool):
-        return None
-    if poll.run_state.workflow.is_unattended or has_unused_go_ahead(poll):
-        return None
-    go_ahead = Permit(MACHINE, machine.name, machine.uid, go_ahead_of=_run_name(poll))
-    return Removal(go_ahead, machines=(machine,), loss=classify_loss(poll, machine))
+def go_ahead_for(poll: Poll, machine: Machine) -> Permit:
+    return Permit(MACHINE, machine.name, machine.uid, go_ahead_of=_run_name(poll))
 
 
 def _run_name(poll: Poll) -> str:
@@ -101,9 +111,9 @@ def has_unused_go_ahead(poll: Poll) -> bool:
 
 
 def is_given_up(poll: Poll, removal: Removal) -> bool:
-    """Return whether the removal takes the named worker, which is dead, and whose data is said to exist elsewhere."""
-    has_word = all(machine.scope is Scope.WORKERS and is_vouched_for(poll, machine) for machine in removal.machines)
-    return bool(removal.permit.go_ahead_of) and has_word and removal.loss is Loss.BROKEN
+    """Return whether the removal takes the named machine, which is dead, and whose data is said to exist elsewhere."""
+    has_word = all(is_vouched_for(poll, machine) for machine in removal.machines)
+    return poll.parameters.kind is RunKind.REPLACE and has_word and removal.loss is Loss.BROKEN
 
 
 def is_vouched_for(poll: Poll, broken: Machine) -> bool:
@@ -133,11 +143,11 @@ def with_successor_version(pool: Pool, machine: Machine) -> Pool:
     return pool
 
 
-def precondition_view(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
+def precondition_view(snapshot: Snapshot, parameters: Parameters, *, by_permit: bool) -> Snapshot:
     """Return the snapshot for the preconditions, which concern the outdated machines and their pools' templates.
 
     In a run with `--replace`, only the named machine is outdated in it, goes first, and is not updated in place. In any
-    other run, the machines that a MachineHealthCheck wants deleted are outdated too.
+    other run, the machines that a MachineHealthCheck wants deleted are outdated too. `by_permit` is `uses_permit`.
     """
     name = parameters.replace_machine
     if not name:
@@ -146,7 +156,9 @@ def precondition_view(snapshot: Snapshot, parameters: Parameters) -> Snapshot:
     for pool in snapshot.pools:
         machine_sets = tuple(replace(each, is_outdated=False, updates_in_place=False) for each in pool.machine_sets)
         named = next((machine for machine in snapshot.machines_in_pool(pool) if machine.name == name), None)
-        viewed = replace(with_successor_version(pool, named), removal_order=(name,)) if named else pool
+        viewed = pool
+        if named:
+            viewed = replace(pool if by_permit else with_successor_version(pool, named), removal_order=(name,))
         pools.append(replace(viewed, machine_sets=machine_sets))
     machines = [replace(each, outdated_reasons=("named",) if each.name == name else ()) for each in snapshot.machines]
     return replace(snapshot, pools=tuple(pools), machines=tuple(machines))

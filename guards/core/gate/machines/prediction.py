@@ -39,7 +39,7 @@ def predict_removals(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     """
     if pool.scope is Scope.CONTROL_PLANE:
         return poll.memoize_for(pool, _predict_for_control_plane)
-    return poll.memoize_for(pool, _predict_for_workers)
+    return poll.memoize_for(pool, predict_repairs if poll.parameters.kind is RunKind.REPAIR else _predict_for_workers)
 
 
 def _predict_for_control_plane(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
@@ -70,17 +70,18 @@ def _predict_for_workers(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
     takes available ones, beginning with the oldest MachineSet, for as long as `maxUnavailable` allows.
     """
     old_sets = [machine_set for machine_set in pool.machine_sets if machine_set.is_outdated and machine_set.replicas]
+    if scale_down := _find_gated_scale_down(poll, pool):
+        return (_build_spare_removal(poll, pool, *scale_down),)
+    return _predict_for_rollout(poll, pool, old_sets) if old_sets else ()
+
+
+def predict_repairs(poll: Poll, pool: Pool) -> tuple[Removal, ...]:
+    """Return the one removal of workers that the controller will try next while machines are down, if it has any."""
+    old_sets = [machine_set for machine_set in pool.machine_sets if machine_set.is_outdated and machine_set.replicas]
     scale_down = _find_gated_scale_down(poll, pool)
-    if scale_down is not None:
-        machine_set, min_replicas = scale_down
-        needs_repair_prediction = poll.parameters.kind is RunKind.REPAIR and machine_set.is_outdated
-        if not needs_repair_prediction:
-            return (_build_spare_removal(poll, pool, machine_set, min_replicas),)
-    if not old_sets:
-        return ()
-    if poll.parameters.kind is RunKind.REPAIR:
-        return (_predict_for_repair(poll, pool, old_sets),)
-    return _predict_for_rollout(poll, pool, old_sets)
+    if scale_down and not scale_down[0].is_outdated:
+        return (_build_spare_removal(poll, pool, *scale_down),)
+    return (_predict_for_repair(poll, pool, old_sets),) if old_sets else ()
 
 
 def _predict_for_rollout(poll: Poll, pool: Pool, old_sets: list[MachineSet]) -> tuple[Removal, ...]:

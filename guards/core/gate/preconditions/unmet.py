@@ -6,7 +6,7 @@ The versions are judged here at every poll. The other outcomes come from the lat
 from collections.abc import Iterator
 
 from guards.core.gate.machines.health import due_machines
-from guards.core.gate.machines.named import precondition_view
+from guards.core.gate.machines.named import precondition_view, uses_permit
 from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.gate.preconditions.findings import outcome_to_finding
 from guards.core.gate.preconditions.probe_rules import unevaluated_outcome
@@ -47,7 +47,7 @@ def _stays_as_it_is(poll: Poll, pool: Pool) -> bool:
 
 def _pool_outcomes(poll: Poll) -> tuple[PreconditionOutcome, ...]:
     """Return the outcomes that concern whole pools: first those of the versions, then those of the probes."""
-    snapshot = precondition_view(poll.snapshot, poll.parameters)
+    snapshot = precondition_view(poll.snapshot, poll.parameters, by_permit=uses_permit(poll))
     rolling_uids = {pool.uid for pool in poll.pools if not _stays_as_it_is(poll, pool)}
     rolling_uids.update(pool.uid for pool, _ in due_machines(poll.snapshot))
     pools = [pool for pool in pools_to_replace(snapshot) if pool.uid in rolling_uids]

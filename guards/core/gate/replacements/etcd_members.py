@@ -7,6 +7,7 @@ The record stores the member's ID from before the delete, because the successor 
 """
 
 from guards.core.gate.machines.etcd_evidence import has_only_answering_members, is_listed, member_id_of
+from guards.core.gate.machines.named import uses_permit
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -42,4 +43,4 @@ def awaits_member_removal(poll: Poll, record: Replacement) -> bool:
 def _removes_named_member(poll: Poll, record: Replacement) -> bool:
     leaving_name = record.removed_machine_name if record.removal_started_at else record.name
     named = poll.parameters.replace_machine
-    return record.scope is Scope.CONTROL_PLANE and bool(named) and leaving_name == named
+    return record.scope is Scope.CONTROL_PLANE and bool(named) and leaving_name == named and not uses_permit(poll)

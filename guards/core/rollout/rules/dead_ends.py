@@ -172,7 +172,7 @@ def _find_impossible_retry(poll: Poll) -> Finding | None:
     The result is also None while a machine is unavailable, because the order of the removals may still change.
     """
     records = retried_records(poll)
-    if not records or is_any_unavailable(poll):
+    if poll.parameters.kind is not RunKind.RETRY or not records or is_any_unavailable(poll):
         return None
 
     reason = "Cluster API would remove another machine first, or could do so"

@@ -6,9 +6,10 @@ machine's pool is complete again (`tracking.completion`) and the replacement has
 
 from dataclasses import replace
 
+from guards.core.gate.conditions.means import choose_means, with_annotation_remedy
 from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.machines.accounting import usable_permits
-from guards.core.gate.machines.named import has_unused_go_ahead, machine_to_delete
+from guards.core.gate.machines.named import has_unused_go_ahead, is_deserted
 from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll
 from guards.core.undone import describe_unused_preparations
@@ -33,16 +34,18 @@ def unreplaced_finding(poll: Poll) -> Finding | None:
 def _reason_to_end(poll: Poll) -> Finding | None:
     if refusals := replace_refusals(poll):
         return refusals[0]
-    machine = machine_to_delete(poll)
-    if machine is None:
-        return None
+    means = choose_means(poll)
+    if means is None or (means.uses_permit and means.removal is None):
+        return None  # its removal has begun
 
-    workflow = poll.run_state.workflow
-    again = new_run_remedy(commands.submit(poll), text=f"replace {machine.name}, and keep that command running")
+    machine, workflow = means.machine, poll.run_state.workflow
+    hint = "" if means.uses_permit else ", and keep that command running"
+    again = new_run_remedy(commands.submit(poll), text=f"replace {machine.name}{hint}")
     if workflow.is_stopping:
         return Finding("stopped", f"the run was stopped, so {machine.name} stays", remedies=(again,))
     if has_unused_go_ahead(poll):
         return Finding("go-ahead", f"nobody has deleted {machine.name} in time, so it stays", remedies=(again,))
-    if workflow.is_unattended:
-        return Finding("go-ahead", f"no command waits to delete {machine.name}, so it stays", remedies=(again,))
+    if is_deserted(poll):
+        finding = Finding("go-ahead", f"no command waits to delete {machine.name}, so it stays", remedies=(again,))
+        return finding if workflow.was_attended else with_annotation_remedy(poll, means, finding)
     return None

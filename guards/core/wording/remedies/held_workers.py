@@ -9,7 +9,7 @@ from datetime import timedelta
 from itertools import islice
 
 from guards.core.gate.conditions.health_checks import build_health_check_removal
-from guards.core.gate.conditions.named_machine import STORE_CREDENTIAL
+from guards.core.gate.conditions.means import STORE_CREDENTIAL
 from guards.core.gate.conditions.windows import is_outside_windows
 from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep, stop_reason

@@ -4,10 +4,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.gate.conditions.dead_workers import needs_proof, unproven_copies
+from guards.core.gate.conditions.means import note_named_machine
 from guards.core.gate.conditions.named_machine import replace_refusals, replacements_in_the_way
 from guards.core.gate.conditions.removal_checks import checks_replaced_by_proof, reasons_not_to_skip
 from guards.core.gate.machines.etcd_evidence import runs_talos
-from guards.core.gate.machines.named import named_pool, note_named_machine
+from guards.core.gate.machines.named import named_pool
 from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_available

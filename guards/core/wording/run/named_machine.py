@@ -1,7 +1,7 @@
 """The first and last status messages of a run with `--replace`."""
 
 from guards.core.gate.conditions.named_machine import describe_successor
-from guards.core.gate.machines.named import is_named_replacement, named_pool
+from guards.core.gate.machines.named import is_named_replacement, is_updated_in_place, named_pool
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool
 from guards.core.poll import Poll
@@ -23,6 +23,8 @@ def describe_replaced(poll: Poll, scope: Scope) -> str:
         return f"{scope}: no machine was to be replaced"
     outdated_count = sum(bool(machine.outdated_reasons) for machine in poll.snapshot.machines)
     rest = f"; the rollout stays held for {outdated_count} outdated" if outdated_count else ""
+    if (machine := poll.snapshot.find_machine(name)) and is_updated_in_place(poll, machine):
+        return f"{pool.scope}: {name} has been updated in place{rest}"
     if _lacks_successor(poll, pool):
         return f"{pool.scope}: {name} has been deleted, and has no successor because {pool} was scaled down{rest}"
     is_open = any(is_named_replacement(poll, record) for record in open_replacements(poll))
