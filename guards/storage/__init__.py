@@ -3,7 +3,7 @@
 `disks` says whether a replacement erases the data disks (`wiped`) or brings them back with their data (`kept`). Each
 system has a package with five modules, which are loaded by name and by different pods. `profile` declares its checks,
 waivers and permissions. `copies` tells the preconditions which data would lose its last copy, `freed` does so for a
-host whose Machine is gone, and `dead` for a worker that is down. `steps` runs around each machine. The modules
+host whose Machine is gone, and `dead` for a faulty machine. `steps` runs around each machine. The modules
 `profile`, `copies` and `steps` in this folder define their interfaces.
 
 A step goes from `pod` through `step_runner` to `sequence`, which is the place to start reading. `rules` says when

@@ -70,6 +70,8 @@ class StorageReport:
     """The name and the text of each risky setting that is reported, but holds no machine."""
     data_node_names: frozenset[str] = frozenset()
     """The Nodes on whose own disks the system keeps data."""
+    failed_node_names: frozenset[str] = frozenset()
+    """The Nodes on which a disk, or the daemon that serves it, has failed. This is for advice only."""
 
 
 def copies_of(entry: StorageEntry, reader: Client) -> StorageReport:

@@ -156,7 +156,7 @@ class StepPod:
             self._report_failure(str(refusal))
 
         if refusal.remedies:
-            remedies = tuple(in_workload_cluster(remedy) for remedy in refusal.remedies)
+            remedies = tuple(remedy if remedy.run else in_workload_cluster(remedy) for remedy in refusal.remedies)
             self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), REFUSAL_OUTPUT)
         if skip_command := values.get(SKIP_COMMAND_INPUT):
             _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {skip_command}")

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from guards.shared.argo.hooks import GONE_AT_INPUT
+from guards.shared.argo.hooks import DATA_ELSEWHERE_INPUT, GONE_AT_INPUT
 from guards.shared.storage import Disks, StorageEntry
 from guards.storage.receipt import Receipt
 
@@ -38,12 +38,15 @@ class ReplacementNodes:
     """When the step first saw `new` in this state. A later timestamp on it comes from a clock that is ahead."""
 
 
-def expects_disks_back(entry: StorageEntry, values: Mapping[str, str]) -> bool:
-    """Return whether the machine's disks are expected back, so that nothing is ever discarded.
+def may_discard_copies(entry: StorageEntry, values: Mapping[str, str]) -> bool:
+    """Return whether the machine's copies that do not come back are discarded, instead of awaited.
 
-    That is so with `disks: kept`, and after an in-place update, in which the machine is its own successor.
+    With `disks: kept`, that needs the user's word that the data exists elsewhere. It never happens after an in-place
+    update, in which the machine is its own successor.
     """
-    return entry.disks is not Disks.WIPED or values["successor"] == values["machine"]
+    if values["successor"] == values["machine"]:
+        return False
+    return entry.disks is Disks.WIPED or bool(values.get(DATA_ELSEWHERE_INPUT))
 
 
 def find_discard_objection(

@@ -2,9 +2,10 @@
 
 - Before a machine, it records what the system keeps on the Node, such as a list of Ceph OSDs, and prepares the system
   for the Node's absence. The run passes the record, in a `Receipt`, to the step after the machine.
-- After the machine, it discards the recorded copies if the disks were wiped, or else waits for them to return. It then
-  waits until the successor provides the same capacity. Whether it succeeds or is refused, it *releases* the system,
-  which undoes a preparation such as Ceph's `noout` flag.
+- After the machine, it discards the recorded copies if the disks were wiped, or else waits for them to return. If the
+  user has said that the data exists elsewhere, it also discards those of kept disks that do not return. It then waits
+  until the successor provides the same capacity. Whether it succeeds or is refused, it *releases* the system, which
+  undoes a preparation such as Ceph's `noout` flag.
 - After the rollout, it undoes whatever is still prepared.
 
 One replacement can wipe several machines. If w-1 is replaced by w-4, which does not work and is replaced by w-5, the
@@ -17,13 +18,18 @@ from datetime import datetime
 
 from guards.kube.errors import KubeError
 from guards.kube.fields import creation_time, get_list, get_metadata_map, get_str, get_time, require_str
-from guards.shared.argo.hooks import Phase
+from guards.shared.argo.hooks import DISCARDING_RUN_INPUT, Phase
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.remedies import Risk, new_run_remedy
+from guards.shared.storage import Disks
+from guards.shared.stored import type_adapter
 from guards.storage.capacity import find_capacity_shortage
 from guards.storage.executor import FINAL_RELEASE_SECONDS, StorageExecutor
 from guards.storage.profile import StorageProfile
 from guards.storage.receipt import VERSION, Receipt, read_other_receipts, read_receipt, receipt_owner
-from guards.storage.rules import NodeState, ReplacementNodes, expects_disks_back, find_discard_objection
+from guards.storage.rules import NodeState, ReplacementNodes, find_discard_objection, may_discard_copies
 from guards.storage.steps import (
+    CopiesMissing,
     Refused,
     StepContext,
     StorageAction,
@@ -104,10 +110,10 @@ def _run_after_machine(executor: StorageExecutor, profile: StorageProfile, deadl
         return
 
     with executor.release_if_refused(receipt.record):
-        if expects_disks_back(context.entry, context.hook_values):
-            executor.retry(lambda: executor.system.await_return(context, receipt.record), deadline)
+        if may_discard_copies(context.entry, context.hook_values):
+            _discard_lost_copies(executor, receipt, deadline)
         else:
-            _discard_wiped_copies(executor, receipt, deadline)
+            executor.retry(lambda: _require_return(executor, receipt), deadline)
         # If this machine was itself a failed successor, the step of the original machine waits for the capacity.
         if context.hook_values["successor"] and not receipt.retried:
             _await_capacity(executor, receipt.record, deadline)
@@ -123,6 +129,19 @@ def _require_receipt(context: StepContext, profile: StorageProfile) -> Receipt:
     except Refused as refusal:
         manual_steps = profile.manual_cleanup_message or "see docs/storage.md"
         raise Refused(f"{refusal}; nothing was discarded. By hand: {manual_steps}") from refusal
+
+
+def _require_return(executor: StorageExecutor, receipt: Receipt) -> None:
+    """Raise Refused until the copies are back. If they may be lost, advise the run that discards them."""
+    try:
+        executor.system.await_return(executor.context, receipt.record)
+    except CopiesMissing as missing:
+        encoded_run = executor.context.hook_values.get(DISCARDING_RUN_INPUT)
+        if not encoded_run:
+            raise
+        text = f"if a disk of {receipt.machine} is new or gone, and its data exists elsewhere, discard its copies"
+        discard = new_run_remedy(type_adapter(AdvisedRun).validate_json(encoded_run), text=text, loss=Risk.DATA)
+        raise Refused(missing.cause, remedies=(*missing.recoveries, discard)) from None
 
 
 def _await_capacity(executor: StorageExecutor, record: StorageRecord, deadline: float) -> None:
@@ -154,15 +173,16 @@ def _require_capacity(executor: StorageExecutor, record: StorageRecord) -> None:
         raise Refused(shortage.cause, remedies=shortage.remedies)
 
 
-def _discard_wiped_copies(executor: StorageExecutor, receipt: Receipt, deadline: float) -> None:
-    """Discard the copies that `receipt` lists, and those of every other machine that the replacement has removed."""
+def _discard_lost_copies(executor: StorageExecutor, receipt: Receipt, deadline: float) -> None:
+    """Discard the copies that `receipt` lists, and those of every other machine that the replacement has wiped."""
     context = executor.context
     receipts = [receipt]
     for other in read_other_receipts(context.entry, context.hook_values):
         if other.machine != context.hook_values["successor"]:
             receipts.append(other)
 
-    for removed in receipts:
+    # The user's word about kept disks covers only the machine that it names.
+    for removed in receipts if context.entry.disks is Disks.WIPED else [receipt]:
         cleanup = _MachineCleanup(executor.for_machine(removed, receipts), removed)
         executor.retry(cleanup.attempt, deadline)
 

@@ -40,6 +40,14 @@ class Refused(Exception):
         super().__init__(sentences.format_with_remedies(text, [safe_remedy("", command)] if command else self.remedies))
 
 
+class CopiesMissing(Refused):
+    """Kept copies are not back, and `discard` could remove them. `by_hand` does that where no run can."""
+
+    def __init__(self, text: str, *recoveries: Remedy, by_hand: Remedy | None = None) -> None:
+        self.recoveries = recoveries
+        super().__init__(text, remedies=(*recoveries, by_hand) if by_hand else recoveries)
+
+
 @dataclass(frozen=True, slots=True)
 class StepContext:
     """The inputs of one storage step: its entry, the hook's values and its clients.
@@ -88,14 +96,15 @@ class StorageSystem(Protocol):
         """Before the machine goes: return actions such as setting Ceph's `noout`. They never destroy data."""
 
     def discard(self, call: StepContext, record: StorageRecord) -> list[StorageAction]:
-        """With wiped disks: return what is left to do for the recorded copies, on evidence read by this call.
+        """Return what is left to do for the recorded copies that are lost, on evidence read by this call.
 
-        It is called once the Machine is gone and the grace period has passed, and never after an in-place update. The
-        step applies the actions at once and calls it again, until it returns none.
+        It is called only if `rules` allow it, once the Machine is gone and the grace period has passed. With kept
+        disks, the copies that are back stay. The step applies the actions at once and calls it again, until it returns
+        none.
         """
 
     def await_return(self, call: StepContext, record: StorageRecord) -> None:
-        """With kept disks, or after an in-place update: raise Refused until the recorded copies are back."""
+        """In place of `discard`: raise Refused, or its kind CopiesMissing, until the recorded copies are back."""
 
     def capacity(self, call: StepContext, record: StorageRecord) -> list[Capacity]:
         """After `discard` or `await_return`: count the successor's usable disks. Not called after a scale-down."""

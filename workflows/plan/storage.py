@@ -82,10 +82,12 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
 
 def _summarize_entry(entry: StorageEntry, profile: StorageProfile) -> str:
     namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
-    if entry.disks is Disks.WIPED and profile.needs_write_access:
+    if not profile.needs_write_access:
+        retention = "never discarded"
+    elif entry.disks is Disks.WIPED:
         retention = f"discarded after {_format_seconds(entry.grace_seconds)}"
     else:
-        retention = "never discarded"
+        retention = "discarded only with --data-exists-elsewhere"
     summary = f"{namespaces}, disks {entry.disks}, copies are {retention}"
     if profile.testing_caveat:
         summary += f"; {profile.testing_caveat}"

@@ -15,6 +15,8 @@ from guards.core.poll import Poll
 from guards.core.replacements import Departure, Replacement
 from guards.core.wording import commands
 from guards.shared.argo.hooks import (
+    DATA_ELSEWHERE_INPUT,
+    DISCARDING_RUN_INPUT,
     GONE_AT_INPUT,
     OTHER_RECORDS_INPUT,
     SKIP_COMMAND_INPUT,
@@ -23,7 +25,9 @@ from guards.shared.argo.hooks import (
     pool_name,
     select_hook_names,
 )
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.storage import storage_step_inputs
+from guards.shared.stored import type_adapter
 
 
 def encode_before_calls(poll: Poll, pool_key: str, machine: str) -> dict[Phase, str]:
@@ -53,6 +57,7 @@ def encode_after_call(poll: Poll, record: Replacement, departure: Departure) -> 
     shared_inputs = {
         GONE_AT_INPUT: _gone_at(poll, record, departure),
         SKIP_COMMAND_INPUT: commands.skip_hooks(poll, record, departure.machine_name),
+        DISCARDING_RUN_INPUT: _discarding_run(poll, record, departure.machine_name),
     }
     storage_inputs = _storage_inputs(poll, shared_inputs, departure.machine_name, record.departures_awaiting_hooks)
 
@@ -66,6 +71,14 @@ def _gone_at(poll: Poll, record: Replacement, departure: Departure) -> str:
     if record.gone_at and not still_exists:
         return record.gone_at.isoformat()
     return ""
+
+
+def _discarding_run(poll: Poll, record: Replacement, machine: str) -> str:
+    """Return the run that lets a storage step discard the copies on the machine's kept disks, or "" if none does."""
+    if record.is_in_place or not record.is_about(machine):
+        return ""
+    run = commands.submit_replacement(poll, machine, has_copy_elsewhere=True)
+    return type_adapter(AdvisedRun).dump_json(run).decode()
 
 
 def _prepared_results(
@@ -96,6 +109,8 @@ def _storage_inputs(
     After a retry, one replacement has removed several machines. Each step then also gets the results of its
     `beforeMachine` calls for the other machines in `departures`.
     """
+    if machine in poll.parameters.repair_machines:
+        shared_inputs = shared_inputs | {DATA_ELSEWHERE_INPUT: "true"}
     storage_inputs = storage_step_inputs(poll.parameters.storage, shared_inputs)
     other_departures = [departure for departure in departures if departure.machine_name != machine]
     for name, inputs in storage_inputs.items():

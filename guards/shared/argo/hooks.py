@@ -63,6 +63,8 @@ It is not in `HOOK_INPUTS`, because other hooks may have a parameter or a `with`
 STORAGE_ENTRY_INPUT = "storage_entry"  # of a storage step: its entry of `storage`
 GONE_AT_INPUT = "gone_at"  # of a storage step: when the run saw that the Machine no longer exists
 SKIP_COMMAND_INPUT = "skip_command"  # of a storage step: the command that skips it
+DATA_ELSEWHERE_INPUT = "data_exists_elsewhere"  # of a storage step: `true` if the user has said so of this machine
+DISCARDING_RUN_INPUT = "discarding_run"  # of a storage step: the `AdvisedRun`, as JSON, with which the user says so
 OTHER_RECORDS_INPUT = "other_records"
 """An extra input of a storage step in a retry: a JSON list of its results for the replacement's other machines."""
 

@@ -44,6 +44,7 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         operator_managed_pdb_names=_find_operator_managed_pdbs(state),
         replica_shortages=tuple(_find_shortages(state)),
         data_node_names=data_nodes,
+        failed_node_names=data_nodes & {pod.node_name for pod in state.pods.values() if not pod.ready},
     )
 
 

@@ -45,7 +45,6 @@ _ALL_VOLUMES_WARNING = (
 
 def profile(entry: StorageEntry) -> StorageProfile:
     """Return what an entry `{kind: cloudnativepg}` under `storage` in rollout.yaml expands to."""
-    wiped = entry.disks is Disks.WIPED
     clusters_check = ObjectCheck(
         api_version=f"{GROUP}/v1",
         kind="Cluster",
@@ -56,12 +55,10 @@ def profile(entry: StorageEntry) -> StorageProfile:
         allow_empty=True,
     )
 
-    if wiped:
-        after_step = StepProfile(
-            "delete the wiped instances, and wait until new ones have their volumes", needs_write_access=True
-        )
+    if entry.disks is Disks.WIPED:
+        after_summary = "delete the wiped instances, and wait until new ones have their volumes"
     else:
-        after_step = StepProfile("wait until the instances are Ready again")
+        after_summary = "wait until the instances are Ready again"
 
     return StorageProfile(
         # An instance on a broken machine fails the check until that machine is replaced. So a repair skips the
@@ -69,10 +66,10 @@ def profile(entry: StorageEntry) -> StorageProfile:
         checks=(Check("clusters", stable_seconds=30, source=clusters_check, skip_for_repair=True),),
         steps={
             Phase.BEFORE_MACHINE: StepProfile("record the instances on the Node's disks"),
-            Phase.AFTER_MACHINE: after_step,
+            Phase.AFTER_MACHINE: StepProfile(after_summary, needs_write_access=True),
         },
         read_access_rules=_read_access_rules(entry),
-        write_access_rules=_write_access_rules(entry.namespace) if wiped else (),
+        write_access_rules=_write_access_rules(entry.namespace),
         manual_cleanup_message="If an instance's volume is lost and another instance is a Ready primary, run "
         "`kubectl cnpg destroy -n NAMESPACE CLUSTER INSTANCE` and delete its PersistentVolumes.",
     )
@@ -85,14 +82,15 @@ def _read_access_rules(entry: StorageEntry) -> tuple[AccessRule, ...]:
     rules.append(AccessRule(group=GROUP, resources=("clusters",), verbs=("list",), namespace=namespace))
     if namespace:
         rules.append(AccessRule(group="", resources=("namespaces",), verbs=("get",), names=(namespace,)))
+    rules.extend(HEARTBEAT_ACCESS)
     if entry.disks is Disks.WIPED:
-        rules.extend((*HEARTBEAT_ACCESS, *SNAPSHOT_ACCESS))
-        rules.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
+        rules.extend(SNAPSHOT_ACCESS)
+    rules.append(AccessRule(group="batch", resources=("jobs",), verbs=("list",), namespace=namespace))
     return tuple(rules)
 
 
 def _write_access_rules(namespace: str) -> tuple[AccessRule, ...]:
-    """Return the permissions for deleting wiped instances.
+    """Return the permissions for deleting lost instances.
 
     They cover all objects of each kind, because RBAC cannot select by label, and the names of the instances are not
     known in advance.

@@ -11,9 +11,10 @@ starts PostgreSQL in each pod. The caller retries after `Refused`, unless it is 
 from collections.abc import Collection, Iterable
 from datetime import timedelta
 
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 from guards.storage.cloudnativepg.model import Cluster, Instance, InstanceObject, Pod, PostgresState, RecordedInstance
 from guards.storage.local_volumes import LocalVolume
-from guards.storage.steps import Refused
+from guards.storage.steps import CopiesMissing, Refused
 from guards.storage.volumes import Volume
 
 _STARTUP_GRACE = timedelta(minutes=2)
@@ -158,22 +159,25 @@ def find_dead_volumes(recorded: RecordedInstance, volumes: Iterable[Volume]) -> 
     return released
 
 
-def require_instance_recovered(state: PostgresState, recorded: RecordedInstance) -> None:
-    """Raise Refused unless the instance is Ready again, hibernated, or was destroyed by a person."""
+def has_returned(state: PostgresState, recorded: RecordedInstance) -> bool:
+    """Return whether the instance is Ready on its old claims, or nothing will start it, as during hibernation."""
     claims = find_intact_claims(state, recorded)
     if not claims:
-        return
+        return False
     cluster = state.cluster_of(claims[0])
-    if cluster is None or cluster.is_hibernated:  # nothing will start the instance
-        return
+    return cluster is None or cluster.is_hibernated or state.is_serving(recorded.instance)
 
+
+def require_instance_recovered(state: PostgresState, recorded: RecordedInstance) -> None:
+    """Raise CopiesMissing unless the instance has returned, or was destroyed."""
+    if has_returned(state, recorded) or not find_intact_claims(state, recorded):
+        return
     instance = recorded.instance
-    if not state.is_serving(instance):
-        raise Refused(
-            f"PostgreSQL instance {instance} is not Ready again; see: kubectl -n {instance.namespace} describe pod "
-            f"{instance.name}. Its volumes need a Node that matches their affinity. If they are lost, and another "
-            f"instance is a Ready primary, run `{_destroy_command(instance)}` and delete their PersistentVolumes"
-        )
+    describe = f"kubectl -n {instance.namespace} describe pod {instance.name}"
+    inspect = inspection_remedy(f"see whether a Node matches the affinity of the volumes of {instance}", describe)
+    condition = "if they are lost, and another instance is a Ready primary"
+    destroy = Remedy(f"{condition}, destroy {instance}, and delete its PersistentVolumes", _destroy_command(instance))
+    raise CopiesMissing(f"PostgreSQL instance {instance} is not Ready again", inspect, by_hand=destroy)
 
 
 def _destroy_command(instance: Instance) -> str:

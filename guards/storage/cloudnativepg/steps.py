@@ -21,6 +21,7 @@ from guards.kube.errors import Conflict, NotFound
 from guards.kube.fields import get_time, require_str
 from guards.kube.ports import Object
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy
+from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.cloudnativepg import rules
 from guards.storage.cloudnativepg.model import Cluster, InstanceObject, PostgresState, RecordedInstance
@@ -81,8 +82,12 @@ def capacity(call: StepContext, record: StorageRecord) -> list[Capacity]:
 
 
 def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
-    """Return the next deletions for the recorded instances."""
-    return _plan_discard(call, _parse_record(record))
+    """Return the next deletions for the recorded instances that are lost."""
+    lost_instances = _parse_record(record)
+    if call.entry.disks is Disks.KEPT:
+        state = read_current_state(call)
+        lost_instances = [recorded for recorded in lost_instances if not rules.has_returned(state, recorded)]
+    return _plan_discard(call, lost_instances)
 
 
 def _parse_record(record: StorageRecord) -> list[RecordedInstance]:

@@ -43,10 +43,19 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
     return StorageReport(
         covered_claim_names=covered_claims,
         data_node_names=data_nodes,
+        failed_node_names=frozenset(_find_failed_nodes(state)),
         node_holds=node_holds,
         replica_shortages=_find_shortages(state),
         warnings=tuple(warnings),
     )
+
+
+def _find_failed_nodes(state: LinstorState) -> Iterator[str]:
+    """Yield the Nodes on which DRBD has given up the disk of a replica."""
+    for volume in state.volumes:
+        for replica in volume.diskful_replicas:
+            if replica.disk_states & {"Diskless", "Failed"}:
+                yield replica.node.name
 
 
 def _find_shortages(state: LinstorState) -> tuple[ReplicaShortage, ...]:

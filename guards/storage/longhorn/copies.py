@@ -52,6 +52,9 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         node_holds=tuple(node_holds),
         replica_shortages=tuple(_find_shortages(state)),
         data_node_names=frozenset(node.name for node in state.nodes.values() if node.disks),
+        failed_node_names=frozenset(
+            node.name for node in state.nodes.values() if any(disk.has_failed for disk in node.disks)
+        ),
     )
 
 

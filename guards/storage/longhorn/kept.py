@@ -1,16 +1,17 @@
 """Whether the disks of a replaced machine are back, and the manual steps if not. Nothing here is applied.
 
 With `disks: kept`, the successor should mount the old disks with their replicas. Longhorn recognizes each disk by a
-UUID that is stored on it, and `old` has the UUIDs from before the removal. The step may change nothing in this mode, so
-each refusal contains the commands for a person to run.
+UUID that is stored on it, and `old` has the UUIDs from before the removal. Without the user's word, the step
+changes nothing, so each refusal contains the commands for a person to run.
 """
 
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import Change, format_change, format_changes, kubectl_command
 from guards.storage.longhorn.record import RecordedNode
 from guards.storage.longhorn.state import LonghornState, Node, disk_path, is_block_device
 from guards.storage.longhorn.wiped import has_inherited_disks, plan_node_removal, require_live_node
-from guards.storage.steps import Refused
+from guards.storage.steps import CopiesMissing, Refused
 
 
 def require_disks_recovered(state: LonghornState, old: RecordedNode, successor: str) -> None:
@@ -23,10 +24,9 @@ def require_disks_recovered(state: LonghornState, old: RecordedNode, successor: 
 
     if missing_uuids:
         disks = ", ".join(f"{disk_path(old.disks_by_uuid[uuid].spec)} ({uuid})" for uuid in missing_uuids)
-        raise Refused(
-            f"The Longhorn disks {disks} of {old.node} are not back. Next: mount them at their old paths. "
-            + _lost_disks_advice(state, old, missing_uuids)
-        )
+        cause = f"The Longhorn disks {disks} of {old.node} are not back"
+        mount = safe_remedy(f"mount the disks of {old.node} at their old paths")
+        raise _missing_disks_refusal(state, missing_uuids, cause, mount, _removal_remedy(state, old, missing_uuids))
 
     if plan_node_removal(state, old):
         raise Refused(
@@ -44,10 +44,22 @@ def _require_inheritance(state: LonghornState, old: RecordedNode, node: Node, mi
         return
     if missing_uuids or _lacks_tags(node, old):
         inherit_command = format_change(state.namespace, changes.inherit_disks(node, old))
-        raise Refused(
-            f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}. Next: mount the disks "
-            f"at their old paths{_formatting_warning(old)}, and run: {inherit_command}"
-        )
+        cause = f"The Longhorn disks and tags of {old.node} must move to its successor {node.name}"
+        warning = _formatting_warning(old)
+        text = f"mount the disks at their old paths{warning}, and register them"
+        inherit = Remedy(text, inherit_command) if warning else safe_remedy(text, inherit_command)
+        raise _missing_disks_refusal(state, missing_uuids, cause, inherit)
+
+
+def _missing_disks_refusal(
+    state: LonghornState, missing_uuids: list[str], cause: str, recovery: Remedy, by_hand: Remedy | None = None
+) -> Refused:
+    """Return the refusal. It offers to discard the disks' replicas only if disks are missing, and have no last one."""
+    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in missing_uuids]
+    if volumes := state.volumes_without_copy(lost_replicas):
+        warning = f"they have the last replicas of the volumes {', '.join(volumes)}, so do not remove them"
+        return Refused(f"{cause}; {warning}", remedies=[recovery])
+    return CopiesMissing(cause, recovery, by_hand=by_hand) if missing_uuids else Refused(cause, remedies=[recovery])
 
 
 def _is_missing(state: LonghornState, uuid: str) -> bool:
@@ -69,12 +81,8 @@ def _lacks_tags(node: Node, old: RecordedNode) -> bool:
     return False
 
 
-def _lost_disks_advice(state: LonghornState, old: RecordedNode, missing_uuids: list[str]) -> str:
-    """Return the advice for disks that never come back."""
-    lost_replicas = [replica for replica in state.replicas if replica.disk_uuid in missing_uuids]
-    if volumes := state.volumes_without_copy(lost_replicas):
-        return f"They have the last replicas of the volumes {', '.join(volumes)}: do not remove them"
-
+def _removal_remedy(state: LonghornState, old: RecordedNode, missing_uuids: list[str]) -> Remedy:
+    """Return the manual steps for disks that never come back."""
     removals: list[Change] = []
     for node in state.nodes.values():
         disks = [disk for disk in node.disks if disk.uuid in missing_uuids]
@@ -88,7 +96,8 @@ def _lost_disks_advice(state: LonghornState, old: RecordedNode, missing_uuids: l
     selector = f"longhorndiskuuid in ({','.join(missing_uuids)})"
     steps = [kubectl_command(state.namespace, "delete", "replicas", "-l", selector)]
     steps += [format_change(state.namespace, change) for change in removals]
-    return f"If they are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}: {' && '.join(steps)}"
+    text = f"if the disks of {old.node} are lost, have Longhorn rebuild their replicas{_formatting_warning(old)}"
+    return Remedy(text, " && ".join(steps))
 
 
 def _formatting_warning(old: RecordedNode) -> str:

@@ -1,7 +1,7 @@
 """The checks, waivers and permissions of `kind: longhorn`.
 
 Three health checks hold a rollout until all volumes are healthy, all disks are Ready, and Longhorn's manager runs on
-every Node. Write access is needed only with `disks: wiped`, to remove the erased disks and their replicas.
+every Node. Write access is needed to remove erased or lost disks, and their replicas.
 """
 
 from collections.abc import Iterator
@@ -52,11 +52,11 @@ def profile(entry: StorageEntry) -> StorageProfile:
         checks=_health_checks(namespace),
         steps={
             Phase.BEFORE_MACHINE: StepProfile("record the Node's Longhorn disks and tags"),
-            Phase.AFTER_MACHINE: StepProfile(after_summary, needs_write_access=wiped),
+            Phase.AFTER_MACHINE: StepProfile(after_summary, needs_write_access=True),
         },
         pdb_waivers=(f"disruption-budget/{namespace}/instance-manager-*",),
         read_access_rules=tuple(_reader_grants(namespace, wiped=wiped)),
-        write_access_rules=write_grants if wiped else (),
+        write_access_rules=write_grants,
         manual_cleanup_message="on the old Longhorn Node, disable scheduling and delete "
         "the replicas of each wiped disk, if their "
         "volumes have others; then remove that disk and add it again, or delete the Node if its name is gone",
@@ -74,8 +74,7 @@ def _reader_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
     yield AccessRule(group=GROUP, resources=("settings",), verbs=("get",), namespace=namespace, names=(DRAIN_POLICY,))
     yield AccessRule(group="", resources=("pods",), verbs=("list",), namespace=namespace)
     yield AccessRule(group="", resources=("nodes",), verbs=("list",))
-    if wiped:
-        yield from HEARTBEAT_ACCESS
+    yield from HEARTBEAT_ACCESS
 
 
 def _health_checks(namespace: str) -> tuple[Check, ...]:

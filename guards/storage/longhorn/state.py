@@ -50,6 +50,10 @@ class Disk:
         return self.spec.get("allowScheduling") is True
 
     @property
+    def has_failed(self) -> bool:
+        return bool(self.uuid) and not self.ready_condition.is_true
+
+    @property
     def is_wiped(self) -> bool:
         """Whether the manager could read the disk, but did not find its UUID there.
 

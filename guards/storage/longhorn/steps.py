@@ -1,8 +1,8 @@
 """What runs around each machine: `guards.storage.steps.StorageSystem` for Longhorn.
 
 Before a machine goes, its Longhorn disks and tags are recorded. Afterwards, `wiped` decides how to replace erased
-disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the changes. The
-replacement then stays open until Longhorn has as many usable disks as were recorded (see `guards.storage.capacity`).
+or lost disks, or `kept` waits for the disks to return. This module reads the state for both, and applies the
+changes. The replacement then stays open until Longhorn has as many usable disks as were recorded.
 """
 
 from collections.abc import Iterator

@@ -80,6 +80,7 @@ def copies(entry: StorageEntry, reader: Client) -> StorageReport:
         node_holds=tuple(node_holds),
         replica_shortages=tuple(shortages),
         data_node_names=data_nodes,
+        failed_node_names=frozenset(osd.node_name for osd in osds if not osd.is_ready),
     )
 
 

@@ -54,9 +54,8 @@ def _has_osd_needed_elsewhere(node_name: str, namespace: str, reports: list[Ceph
         return False
 
     accounted_for = {f"rook-ceph-osd-{pod.name}" for pod in pods if pod.is_ready or pod in own}
-    if any(
-        osd.name not in accounted_for for osd in reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
-    ):
+    deployments = reader.list(DEPLOYMENT, namespace, OSD_SELECTOR, parse_osd_deployment)
+    if any(osd.name not in accounted_for for osd in deployments):
         return True
     lacks_copies = any(_SHORTAGE_CODES.intersection(health.messages_by_code) for health in reports)
     return lacks_copies and all(pod.is_ready for pod in own)

@@ -1,7 +1,6 @@
 """The health checks, steps and permissions for Ceph under Rook."""
 
 import json
-from collections.abc import Iterator
 
 from guards.shared.argo.hooks import Phase
 from guards.shared.check_specs import Check, ObjectCheck
@@ -89,7 +88,7 @@ def profile(entry: StorageEntry) -> StorageProfile:
             AccessRule(group="apps", resources=("deployments",), verbs=("list",), namespace=namespace),
             AccessRule(group="ceph.rook.io", resources=rook_resources, verbs=("list",), namespace=namespace),
         ),
-        write_access_rules=tuple(_write_grants(namespace, wiped=wiped)),
+        write_access_rules=_write_grants(namespace),
         testing_caveat="tested with Rook 1.16 on nodes in containers, without a CSI driver",
         manual_cleanup_message="Once `ceph status` shows every placement group active, "
         "purge each OSD whose disk is gone with "
@@ -97,20 +96,21 @@ def profile(entry: StorageEntry) -> StorageProfile:
     )
 
 
-def _write_grants(namespace: str, *, wiped: bool) -> Iterator[AccessRule]:
-    """Yield the permissions of the account that may change Ceph."""
-    yield AccessRule(
-        group="",
-        resources=("pods/exec",),
-        verbs=("get", "create"),
-        namespace=namespace,
-        amounts_to_admin=_EXEC_ACCESS_WARNING,
-    )
-    yield AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace)
-    if wiped:
-        yield AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace)
+def _write_grants(namespace: str) -> tuple[AccessRule, ...]:
+    """Return the permissions of the account that may change Ceph."""
+    return (
+        AccessRule(
+            group="",
+            resources=("pods/exec",),
+            verbs=("get", "create"),
+            namespace=namespace,
+            amounts_to_admin=_EXEC_ACCESS_WARNING,
+        ),
+        AccessRule(group="", resources=("pods/log",), verbs=("get",), namespace=namespace),
+        AccessRule(group="apps", resources=("deployments",), verbs=("delete",), namespace=namespace),
         # The step restarts Rook's operator by deleting its pod.
-        yield AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace)
+        AccessRule(group="", resources=("pods",), verbs=("delete",), namespace=namespace),
+    )
 
 
 _STEPS_FOR_WIPED_DISKS = {

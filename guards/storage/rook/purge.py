@@ -1,4 +1,4 @@
-"""Remove the OSDs of a wiped machine, and then what is left of them.
+"""Remove the OSDs whose disks are wiped or gone, and then what is left of them.
 
 An OSD is the Ceph daemon of one disk. *Purging* it makes Ceph forget it for good, so that is done only once it is
 proved that all data has enough copies elsewhere. Once all recorded OSDs are purged, their leftovers go: the CRUSH
@@ -12,6 +12,7 @@ return actions for the caller to apply.
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from guards.shared.storage import Disks
 from guards.storage.rook.evidence import Osd, OsdMap, find_other_down_osds, find_removal_risk, format_osds, read_osd_map
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
 from guards.storage.rook.toolbox import Toolbox
@@ -40,11 +41,10 @@ def plan_purges(
     # The pod of an OSD that has just started can be Ready before the map shows the OSD as up.
     running_uuids = {deployment.uuid for deployment in deployments if deployment.is_running}
     if running_osds := [osd for osd in osds if osd.is_up or osd.uuid in running_uuids]:
-        raise Refused(
-            f"{refusal_prefix}: {format_osds(running_osds)} is running, so its disk survived. "
-            "Next: purge the others by hand; "
-            "if replacements keep the disks, set `disks: kept`"
-        )
+        cause = f"{refusal_prefix}: {format_osds(running_osds)} is running, so its disk survived"
+        if context.entry.disks is Disks.KEPT:  # it has not answered yet
+            raise Refused(f"{cause}. Next: run {toolbox.format_command('osd tree')}")
+        raise Refused(f"{cause}. Next: purge the others by hand; if replacements keep the disks, set `disks: kept`")
     if cause := find_removal_risk(toolbox, osd_map, leaving_osd_uuids(context, recorded), context.sleep):
         raise Refused(
             f"{refusal_prefix}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"

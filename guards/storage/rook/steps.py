@@ -3,13 +3,13 @@
 - With wiped disks, the step before the machine proves that Ceph can do without its OSDs. The step after it purges them,
   and waits until Rook has created as many new ones.
 - With kept disks, the step before the machine sets `noout`, so that Ceph does not move their data. The step after it
-  waits for the same OSDs to return, and clears the flag.
+  waits for the same OSDs to return, and clears the flag. With the user's word, it purges those that do not return.
 
 An OSD is the Ceph daemon for one disk, and the toolbox runs `ceph` commands. A `StorageRecord` is `RecordedOsds` as a
 dict, which is stored between the two steps. It is empty for a machine without OSDs.
 
-The step before the machine calls `record` and `prepare`. The step after it calls `discard` for wiped disks or
-`await_return` for kept ones, then `capacity`, `plan_disk_rescan` if OSDs stay missing, and finally `release`.
+The step before the machine calls `record` and `prepare`. The step after it calls `discard` or
+`await_return`, then `capacity`, `plan_disk_rescan` if OSDs stay missing, and finally `release`.
 These functions only read: the step applies the actions that they return.
 """
 
@@ -20,6 +20,7 @@ from pydantic import TypeAdapter, ValidationError
 from guards.kube.access import ANY_LABELS
 from guards.kube.fields import get_metadata_map, get_str
 from guards.kube.ports import Object
+from guards.shared.argo.hooks import DATA_ELSEWHERE_INPUT
 from guards.shared.messages.cli_hints import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
@@ -36,7 +37,7 @@ from guards.storage.rook.objects import (
     parse_storage_nodes,
 )
 from guards.storage.rook.toolbox import Toolbox, open_toolbox, require_toolbox
-from guards.storage.rules import expects_disks_back
+from guards.storage.rules import may_discard_copies
 from guards.storage.steps import Refused, StepContext, StorageAction, StorageRecord, find_node
 
 
@@ -77,26 +78,33 @@ def describe(record: StorageRecord) -> str:
 
 
 def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
-    """With kept disks, return the actions that set `noout`. Otherwise raise Refused if Ceph needs the OSDs."""
+    """Raise Refused if Ceph needs the OSDs. With kept disks, return the actions that set `noout`."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
     osd_map = read_osd_map(toolbox, recorded.fsid)
 
-    if call.entry.disks is Disks.KEPT:
-        return noout.plan_set_noout(toolbox, osd_map, recorded.osds)
-    if cause := find_removal_risk(toolbox, osd_map, purge.leaving_osd_uuids(call, recorded), call.sleep):
+    is_kept = call.entry.disks is Disks.KEPT
+    # A Node with a failed disk goes although Ceph is unhealthy, and takes its working OSDs with it.
+    has_partly_failed = {osd.is_up for osd in osd_map.find_osds(recorded.osds)} == {True, False}
+    needs_evidence = not is_kept or (has_partly_failed and not call.hook_values.get(DATA_ELSEWHERE_INPUT))
+    leaving_uuids = purge.leaving_osd_uuids(call, recorded)
+    if needs_evidence and (cause := find_removal_risk(toolbox, osd_map, leaving_uuids, call.sleep)):
         raise Refused(
-            f"Node {call.hook_values['node']} must not be wiped: {cause}. "
+            f"Node {call.hook_values['node']} must not be {'removed' if is_kept else 'wiped'}: {cause}. "
             f"Next: run {toolbox.format_command('health detail')}; every pool needs min_size copies on other hosts"
         )
-    return []
+    return noout.plan_set_noout(toolbox, osd_map, recorded.osds) if is_kept else []
 
 
 def discard(call: StepContext, record: StorageRecord) -> list[StorageAction]:
-    """Return the actions that purge the recorded OSDs or, once all are purged, remove their leftovers."""
+    """Return the actions that purge the lost OSDs or, once all are purged, remove their leftovers."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
     osd_map = read_osd_map(toolbox, recorded.fsid)
+    if call.entry.disks is Disks.KEPT:
+        returned = {osd.uuid for osd in osd_map.find_osds(recorded.osds) if _is_back(toolbox, osd)}
+        recorded = replace(recorded, osds=[uuid for uuid in recorded.osds if uuid not in returned])
+
     deployments = _list_osd_deployments(call)
     if osd_map.find_osds(recorded.osds):
         return purge.plan_purges(call, toolbox, osd_map, recorded, deployments)
@@ -138,7 +146,7 @@ def plan_disk_rescan(call: StepContext, record: StorageRecord) -> list[StorageAc
     """Return the actions that make Rook look at the successor's empty disks again."""
     recorded = _parse_record(record)
     toolbox = open_toolbox(call)
-    if expects_disks_back(call.entry, call.hook_values):
+    if not may_discard_copies(call.entry, call.hook_values):
         return []  # a kept OSD needs no new reconcile, and a purge is for a person to decide
     key_removals = purge.plan_key_removals(toolbox, read_osd_map(toolbox, recorded.fsid), recorded)
     return [*key_removals, *operator.plan_restart(call)]
@@ -175,7 +183,7 @@ def _read_successor(call: StepContext) -> successor.SuccessorNode:
         labels=labels,
         all_osd_deployments=deployments,
         storage_node_names=storage_nodes_per_cluster[0] if storage_nodes_per_cluster else None,
-        are_old_osds_discarded=not expects_disks_back(call.entry, call.hook_values),
+        are_old_osds_discarded=may_discard_copies(call.entry, call.hook_values),
     )
 
 

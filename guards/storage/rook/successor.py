@@ -13,7 +13,7 @@ from guards.shared.messages.remedies import Remedy, Step, inspection_remedy, saf
 from guards.storage.capacity import Capacity
 from guards.storage.rook.evidence import Osd, OsdMap, format_osds
 from guards.storage.rook.objects import HOSTNAME_LABEL, OSD_SELECTOR, OsdDeployment, RecordedOsds, ceph_command
-from guards.storage.steps import Refused
+from guards.storage.steps import CopiesMissing
 
 _UUID_PREFIX_LENGTH = 8
 
@@ -113,8 +113,8 @@ def _skipped_disks_remedy(successor: SuccessorNode) -> Remedy:
     return inspection_remedy(text, _prepare_log_command(successor))
 
 
-def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_node: str) -> Refused:
-    """Return why kept OSDs are not back. Purging is offered only if nothing known keeps them from their disks."""
+def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_node: str) -> CopiesMissing:
+    """Return why kept OSDs are not back. A manual purge is offered only if no other cause is known."""
     cause = f"{format_osds(missing)} of Node {old_node} has not returned"
     uuids = {osd.uuid for osd in missing}
     deployments = [deployment for deployment in successor.all_osd_deployments if deployment.uuid in uuids]
@@ -122,14 +122,14 @@ def missing_osds_refusal(successor: SuccessorNode, missing: Sequence[Osd], old_n
 
     if successor.node_name and pinned_elsewhere:  # after a scale-down, there is no Node to move them to
         cause += f": its Deployment is pinned to the old hostname, but the successor is Node {successor.node_name}"
-        return Refused(cause, remedies=[_move_osds_remedy(successor, pinned_elsewhere)])
+        return CopiesMissing(cause, _move_osds_remedy(successor, pinned_elsewhere))
 
     add_node = list(_unlisted_node_remedies(successor))
     if not deployments and add_node:
-        return Refused(f"{cause}, and has no Deployment", remedies=add_node)
+        return CopiesMissing(f"{cause}, and has no Deployment", *add_node)
 
-    remedies = _inspect_or_purge_remedies(successor, missing, deployments)
-    return Refused(cause, remedies=remedies)
+    *inspections, purge = _inspect_or_purge_remedies(successor, missing, deployments)
+    return CopiesMissing(cause, *inspections, by_hand=purge)
 
 
 def _inspect_or_purge_remedies(

@@ -2,12 +2,21 @@
 
 import pytest
 
-from guards.shared.argo.hooks import GONE_AT_INPUT, SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT
+from guards.shared.argo.hooks import (
+    DATA_ELSEWHERE_INPUT,
+    DISCARDING_RUN_INPUT,
+    GONE_AT_INPUT,
+    SKIP_COMMAND_INPUT,
+    STORAGE_ENTRY_INPUT,
+)
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.storage import encode_storage
-from tests.guards.storage.test_sequence import WIPED
+from guards.shared.stored import type_adapter
+from tests.guards.storage.test_sequence import KEPT, WIPED
 from tests.support.hooks.argo import AFTER, BEFORE, END, Hooked
 from tests.support.hooks.typed import type_skip
 from tests.support.rollouts.lab import IN_PLACE
+from tests.support.rollouts.replacing import attend, replace_machine
 
 pytestmark = pytest.mark.thorough
 STORAGE, STEP = encode_storage([WIPED]), WIPED.name
@@ -44,7 +53,7 @@ def test_machine_that_was_updated_in_place_is_not_reported_as_gone():
     lab.advance(3)
     lab.run(until=lambda: lab.called(AFTER), storage=STORAGE, **IN_PLACE)
     (step,) = lab.called(AFTER)
-    assert (step.values["successor"], step.values[GONE_AT_INPUT]) == ("cp-1", "")
+    assert (step.values["successor"], step.values[GONE_AT_INPUT], step.values[DISCARDING_RUN_INPUT]) == ("cp-1", "", "")
 
 
 def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
@@ -54,3 +63,39 @@ def test_command_that_a_refusing_step_prints_lets_the_next_run_finish():
     lab.excused.add("w-1")
     assert type_skip(lab, lab.called(AFTER)[0].values[SKIP_COMMAND_INPUT])
     lab.rerun(storage=STORAGE).succeeded()
+
+
+def with_kept_disks(*changed: str) -> Hooked:
+    return Hooked(*changed, workers={"w": 2}, hooks={"": {BEFORE: [STEP], AFTER: [STEP]}})
+
+
+def words(lab: Hooked) -> list[tuple[str, str]]:
+    return [(call.machine, call.values.get(DATA_ELSEWHERE_INPUT, "")) for call in lab.called(AFTER)]
+
+
+@pytest.mark.parametrize("begun_by", ["--replace", "a rollout", "a scale-down"])
+def test_run_that_a_step_advises_gives_it_the_word_for_that_machine_and_finishes(begun_by):
+    lab, storage = with_kept_disks(*(["w"] if begun_by == "a rollout" else [])), encode_storage([KEPT])
+    lab.fail(AFTER, times=1)
+    if begun_by == "a scale-down":
+        lab.scale("w", 1)
+        lab.advance(3)
+    first = replace_machine(lab, "w-1", storage=storage) if begun_by == "--replace" else lab.run(storage=storage)
+    assert first.exit == 3
+    (step,) = lab.called(AFTER)
+    run = type_adapter(AdvisedRun).validate_json(step.values[DISCARDING_RUN_INPUT])
+    assert (run.replaced_machine, run.data_exists_elsewhere) == (step.machine, True)
+
+    assert replace_machine(lab, step.machine, repairMachines=step.machine, storage=storage).exit == 0
+    assert words(lab) == [(step.machine, ""), (step.machine, "true")]
+    assert lab.removed == [step.machine]
+
+
+@pytest.mark.parametrize("word", ["w-1", ""])
+def test_word_counts_after_a_stop_only_if_the_repeated_command_has_it(word):
+    lab, storage = with_kept_disks(), encode_storage([KEPT])
+    attend(lab, "w-1")
+    lab.run(until=lambda: lab.removed, replaceMachine="w-1", repairMachines="w-1", storage=storage)
+    lab.last.shut_down()
+    replace_machine(lab, "w-1", repairMachines=word, storage=storage).succeeded()
+    assert words(lab) == [("w-1", "true" if word else "")]

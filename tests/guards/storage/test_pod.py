@@ -15,10 +15,12 @@ from guards.kube.argo.hooks import parse_refusal
 from guards.kube.errors import Forbidden, Unreachable
 from guards.kube.lease.holder import HolderIdentity
 from guards.shared.argo.hooks import SKIP_COMMAND_INPUT, STORAGE_ENTRY_INPUT, Phase
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.refusal import Refusal
+from guards.shared.messages.remedies import Risk, new_run_remedy, safe_remedy
 from guards.shared.messages.remedies import Step as Instruction
-from guards.shared.messages.remedies import safe_remedy
 from guards.shared.messages.text import printable
+from guards.shared.runs import RunKind
 from guards.shared.storage import ACCESS_ARGUMENT, WORKFLOW_ENV_VAR, encode_storage
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
 from guards.storage import pod, step_runner
@@ -310,3 +312,12 @@ def test_silent_management_cluster_delays_a_step_by_seconds_only(monkeypatch):
     pod.build_sleep({WORKFLOW_ENV_VAR: str(RUN)})
     _, limits = client.call_args.args
     assert limits.total_seconds * limits.max_attempts <= 5
+
+
+@pytest.mark.thorough
+def test_advised_run_reaches_the_run_as_data_and_is_not_for_the_workload_cluster(workload):
+    run = AdvisedRun("homelab", kind=RunKind.REPLACE, replaced_machine="w-1", data_exists_elsewhere=True)
+    remedy = new_run_remedy(run, text="discard its copies", loss=Risk.DATA)
+    workload.system.record = Mock(side_effect=Refused("not back", final=True, remedies=[remedy]))
+    workload.run("beforeMachine")
+    assert parse_refusal((workload.folder / "outputs/refusal").read_text()) == Refusal("not back", (remedy,))

@@ -10,13 +10,20 @@ from uuid import NAMESPACE_OID, uuid5
 import pytest
 
 from guards.kube.errors import Forbidden, NotFound, Unreachable
-from guards.shared.argo.hooks import GONE_AT_INPUT, HOOK_INPUTS, OTHER_RECORDS_INPUT, Phase
-from guards.shared.messages.remedies import Risk, inspection_remedy, safe_remedy
+from guards.shared.argo.hooks import (
+    DATA_ELSEWHERE_INPUT,
+    DISCARDING_RUN_INPUT,
+    GONE_AT_INPUT,
+    HOOK_INPUTS,
+    OTHER_RECORDS_INPUT,
+    Phase,
+)
+from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, safe_remedy
 from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.storage.capacity import Capacity, find_capacity_shortage
 from guards.storage.profile import StepProfile, StorageProfile, retry_timeout_seconds
 from guards.storage.sequence import StepSequence
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, CopiesMissing, Refused, StepContext, StorageAction
 
 START = datetime(2030, 1, 1, tzinfo=UTC)
 WIPED = StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph", 300)
@@ -30,6 +37,7 @@ MACHINE = {"namespace": "default", "cluster": "homelab", "machine": "w-1", "node
 FULL = Capacity(
     "disks", 2, 2, (inspection_remedy("see the likeliest cause", "look"), safe_remedy("fix the other", "fix"))
 )
+WORD = {DATA_ELSEWHERE_INPUT: "true"}
 ACCEPTED = "capi-rollout/storage-rook-capacity"
 
 
@@ -114,7 +122,7 @@ class World:
 
     def await_return(self, call, record):
         if not self.back:
-            raise Refused("disk a is not back")
+            raise CopiesMissing("disk a is not back", safe_remedy("mount it"), by_hand=Remedy("drop it", "drop"))
 
     def plan_disk_rescan(self, call, record):
         return [StorageAction("look again", lambda: self.prompts.append(self.seconds))]
@@ -577,3 +585,43 @@ def test_record_of_another_machine_in_an_unknown_version_discards_nothing():
     world.nodes = {"host": node("new")}
     world.after(successor="w-5", **{OTHER_RECORDS_INPUT: json.dumps([unknown, valid])})
     assert sorted(world.discarded) == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("successor", [{}, {"successor": "", "successor_node": ""}], ids=["replaced", "retired"])
+def test_word_discards_the_copies_of_kept_disks_after_the_grace_period(successor):
+    world = World(KEPT, back=False).before(**({"other": node("other")} if successor else {}))
+    world.after(**WORD, **successor)
+    assert world.discarded == {"a": (300, 0), "b": (300, 0)}
+    assert world.flagged is False
+
+
+def test_word_lifts_no_other_condition_of_a_discard():
+    World(KEPT, back=False).before().refuses("not back", successor="w-1", **WORD)
+    World(KEPT).before().refuses("not known to be gone", **WORD, **{GONE_AT_INPUT: ""})
+    World(KEPT).before(host=node("old")).refuses("still runs", **WORD)
+    World(KEPT, errors=[Refused("no copy is left")] * 999).before().refuses("no copy is left", **WORD)
+
+
+def test_word_covers_only_the_kept_disks_of_the_machine_that_it_names():
+    world = World(KEPT).before()
+    others = retried(world)
+    world.nodes = {"host": node("new")}
+    world.after(successor="w-5", **WORD, **{OTHER_RECORDS_INPUT: others})
+    assert sorted(world.discarded) == ["a", "b"]
+
+
+def test_missing_kept_copies_get_the_run_with_the_word_in_place_of_the_manual_steps():
+    run = '{"kind": "replace", "replaced_machine": "w-1", "data_exists_elsewhere": true}'
+    World(KEPT, back=False).before().refuses("drop it: drop$")
+
+    world = World(KEPT, back=False).before()
+    with pytest.raises(Refused) as refusal:
+        world.after(**{DISCARDING_RUN_INPUT: run})
+    assert [(remedy.command, remedy.loss) for remedy in refusal.value.remedies] == [
+        ("", Risk.NOTHING),
+        ("capi-rollout submit --replace w-1 --data-exists-elsewhere", Risk.DATA),
+    ]
+    assert world.discarded == {}
+
+    world.await_return = Mock(side_effect=Refused("it has the last copy"))
+    world.refuses("it has the last copy$", **{DISCARDING_RUN_INPUT: run})

@@ -49,7 +49,7 @@ class Storage(ConfigSection):
     """
     disks: Annotated[_DisksName, Field(pattern=DISKS_PATTERN)]
     """What a replacement does to the data disks. With `wiped`, the dead copies are discarded so that they are rebuilt.
-    With `kept`, nothing is destroyed, and the rollout waits for them to return.
+    With `kept`, the rollout waits for them to return, and only `--data-exists-elsewhere` discards any.
     """
     namespace: Name | None = None
     """Namespace of the Ceph cluster, of Longhorn or of LINSTOR's controller.

@@ -253,12 +253,11 @@ def test_only_the_step_after_a_wiped_machine_may_delete() -> None:
     assert [phase for phase, step in profile(WIPED).steps.items() if step.needs_write_access] == [Phase.AFTER_MACHINE]
 
 
-def test_the_read_only_account_only_reads_and_kept_disks_need_no_other() -> None:
+def test_the_read_only_account_only_reads_and_kept_disks_need_the_other_too() -> None:
     reads = profile(WIPED).read_access_rules
     assert {verb for each in reads for verb in each.verbs} == {"list"}
     assert not any("secrets" in each.resources for each in reads)
-    assert profile(KEPT).write_access_rules == ()
-    assert not any(step.needs_write_access for step in profile(KEPT).steps.values())
+    assert profile(KEPT).write_access_rules == profile(WIPED).write_access_rules
 
 
 @pytest.mark.parametrize(("namespace", "asked"), [("", ["persistentvolumeclaims", VOLUMES]), ("db", [VOLUMES])])

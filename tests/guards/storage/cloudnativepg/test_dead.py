@@ -71,3 +71,5 @@ def test_ready_node_is_proven_only_by_ready_instances_on_the_others(entry, nodes
     if failed:
         world.objects["pods", failed]["status"] |= ready(False)
     assert unproven(entry, world.call("w1", entry).reader, "w1", is_up=True) == expected
+    failed_nodes = {nodes[int(failed[-1]) - 1]} if failed else set()
+    assert copies_of(entry, world.call("w1", entry).reader).failed_node_names == failed_nodes

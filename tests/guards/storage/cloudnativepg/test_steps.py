@@ -10,7 +10,7 @@ import pytest
 
 from guards.storage.cloudnativepg import steps
 from guards.storage.receipt import VERSION, Receipt, read_receipt, receipt_owner
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageRecord
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, CopiesMissing, Refused, StepContext, StorageRecord
 from tests.support.storage.cloudnativepg import CLAIMS, KEPT, VOLUMES, WIPED, World, on, ready
 
 INSTANCE = [f"{CLAIMS}/pg-2", f"{CLAIMS}/pg-2-wal", "pods/pg-2"]
@@ -359,3 +359,22 @@ def test_the_wait_ends_with_the_first_heartbeat_of_the_only_other_node() -> None
     began = world.now
     assert steps.discard(world.call(), record)
     assert world.now - began == timedelta(seconds=2)
+
+
+def test_only_the_kept_instance_that_has_not_returned_is_destroyed() -> None:
+    world, record = replaced(World().cluster("w1", "w2", "w3").cluster("w1", "w2", name="other"))
+    starting(world, 600)
+    world.pod("other-2", "w2", is_ready=True)
+    with pytest.raises(CopiesMissing, match="db/pg-2"):
+        steps.await_return(world.call(entry=KEPT), record)
+    discard(world.call(entry=KEPT), record)
+    assert world.deleted == EVERYTHING
+    steps.await_return(world.call(entry=KEPT), record)
+
+
+def test_kept_instance_stays_without_a_primary_elsewhere() -> None:
+    world, record = replaced()
+    world.silent.add("w1")
+    with pytest.raises(Refused, match="sends no heartbeat"):
+        discard(world.call(entry=KEPT), record)
+    assert world.deleted == []

@@ -2,6 +2,7 @@
 
 import pytest
 
+from guards.storage.copies import copies_of
 from tests.support.storage.linstor import Replica
 from tests.support.storage.linstor_api import KEPT, WIPED
 from tests.support.storage.wipes import unproven
@@ -65,3 +66,4 @@ def test_ready_node_is_proven_only_by_good_copies_on_the_others(linstor, client,
     for node, state in states.items():
         linstor.volumes["three"].replicas[node].states = [state]
     assert unproven(entry, client, "a", is_up=True) == expected
+    assert copies_of(entry, client).failed_node_names == {node for node in states if states[node] == "Diskless"}

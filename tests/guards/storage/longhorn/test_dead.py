@@ -68,6 +68,7 @@ def test_ready_node_is_proven_only_by_good_replicas_on_the_others(disks: Disks) 
     world.replica("on-a-good-disk", "w1", FAST)
     fail_disk(world, "w1")
     assert unproven(world.entry, world.call().reader, "w1", is_up=True) == []
+    assert world.copies().failed_node_names == {"w1"}
 
     world.volume("twice-here", "w1", path=FAST, numberOfReplicas=2)
     world.replica("twice-here", "w1", FAST, name="second")

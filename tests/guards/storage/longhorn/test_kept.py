@@ -1,4 +1,4 @@
-"""The step after a machine whose Longhorn disks are kept. It has no account that could change anything."""
+"""The step after a machine whose Longhorn disks are kept. Without the user's word, it only waits."""
 
 import pytest
 
@@ -6,6 +6,7 @@ from guards.kube.errors import Invalid
 from guards.shared.storage import Disks
 from guards.storage import volumes as core
 from guards.storage.longhorn import steps
+from guards.storage.steps import CopiesMissing, Refused
 from tests.guards.storage.longhorn.world import DEFAULT, FAST, World
 
 
@@ -124,3 +125,32 @@ def test_disk_that_moved_to_a_new_node_name_can_be_replaced_when_it_is_lost_late
 
     steps.await_return(world.call(), record)
     assert set(world.disks("w1")) == {DEFAULT, FAST}
+
+
+@pytest.mark.parametrize("successor", ["w1", "w9", ""])
+def test_discard_replaces_only_the_disk_that_has_not_returned(world: World, successor: str) -> None:
+    world.add_disk("w1", FAST)
+    world.volume("fast", "w2")
+    world.replica("fast", "w1", FAST)
+    record = world.replace(successor, keep=[FAST])
+    with pytest.raises(CopiesMissing):
+        steps.await_return(world.call(), record)
+
+    world.discard(record)
+
+    steps.await_return(world.call(), record)
+    assert set(world.replicas) == {"data-w2", "fast-w2", *(["fast-w1"] if successor else [])}
+    assert set(world.nodes) == {successor, "w2", "w3"} - {""}
+    assert not successor or set(world.disks(successor)) == {DEFAULT, FAST}
+
+
+@pytest.mark.parametrize("successor", ["w1", "w9", ""])
+def test_last_replica_is_neither_offered_for_a_discard_nor_discarded(world: World, successor: str) -> None:
+    world.volume("solo", "w1")
+    record = world.replace(successor)
+    with pytest.raises(Refused) as refusal:
+        steps.await_return(world.call(), record)
+    assert not isinstance(refusal.value, CopiesMissing)
+    with pytest.raises(Refused, match="No healthy replica"):
+        world.discard(record)
+    assert "solo-w1" in world.replicas

@@ -88,13 +88,16 @@ def test_managers(up: int, desired: int, expected: bool) -> None:
     assert passes("managers", {"status": {"numberReady": up, "desiredNumberScheduled": desired}}) is expected
 
 
-def test_only_wiped_disks_need_an_account_that_changes_anything() -> None:
+def test_only_the_step_after_a_machine_has_an_account_that_changes_anything() -> None:
     wiped, kept = (load_storage_profile(World(disks).entry) for disks in (Disks.WIPED, Disks.KEPT))
     assert {verb for grant in (*wiped.read_access_rules, *kept.read_access_rules) for verb in grant.verbs} == {
         "get",
         "list",
     }
     assert {(grant.group, grant.namespace) for grant in wiped.write_access_rules} == {("longhorn.io", NAMESPACE)}
-    assert (kept.write_access_rules, [step.needs_write_access for step in kept.steps.values()]) == ((), [False, False])
+    assert (kept.write_access_rules, [step.needs_write_access for step in kept.steps.values()]) == (
+        wiped.write_access_rules,
+        [False, True],
+    )
     assert [step.needs_write_access for step in wiped.steps.values()] == [False, True]
     assert wiped.pdb_waivers == (f"disruption-budget/{NAMESPACE}/instance-manager-*",)

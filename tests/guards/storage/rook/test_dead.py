@@ -105,6 +105,11 @@ def test_ready_node_is_proven_only_by_good_copies_on_the_others(disks, rook, exp
     assert names == [f"{NAMESPACE}/{name}" for name in expected]
 
 
+def test_node_with_an_osd_that_is_down_is_reported_as_failed():
+    rook = with_a_failed_disk("3")
+    assert copies_of(rook.call().entry, rook).failed_node_names == {"a"}
+
+
 def test_ready_node_needs_a_current_status_too():
     rook = three_hosts(down="", codes=(), age=120)
     assert unproven(rook.call().entry, rook, "a", is_up=True) == [f"{NAMESPACE}/ceph"]

@@ -57,14 +57,14 @@ def test_rooks_blocking_budgets_hold_the_rollout_but_are_waived_as_preconditions
     assert is_waived(waivers, "disruption-budget", f"ceph/{name}") is (name != "rook-ceph-osd")
 
 
-@pytest.mark.parametrize(("disks", "deletes"), [(Disks.WIPED, True), (Disks.KEPT, False)])
-def test_only_the_changing_account_may_exec_and_only_with_wiped_disks_delete(disks: Disks, deletes: bool) -> None:
+@pytest.mark.parametrize("disks", Disks)
+def test_only_the_changing_account_may_exec_and_delete(disks: Disks) -> None:
     found = profile(StorageEntry(StorageKind.ROOK, disks, "ceph"))
     assert {verb for each in found.read_access_rules for verb in each.verbs} == {"get", "list"}
     assert not any("/" in resource for each in found.read_access_rules for resource in each.resources)
     assert {each.namespace for each in found.write_access_rules} == {"ceph"}
     assert [each.resources for each in found.write_access_rules if each.amounts_to_admin] == [("pods/exec",)]
-    assert any("delete" in each.verbs for each in found.write_access_rules) is deletes
+    assert any("delete" in each.verbs for each in found.write_access_rules)
 
 
 @pytest.mark.parametrize(

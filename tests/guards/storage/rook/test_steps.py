@@ -6,9 +6,10 @@ from functools import partial
 
 import pytest
 
+from guards.shared.argo.hooks import DATA_ELSEWHERE_INPUT
 from guards.shared.storage import Disks
 from guards.storage.rook import steps, toolbox
-from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused
+from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, CopiesMissing, Refused, StepContext
 from tests.guards.storage.rook.samples import osd_deployment
 from tests.guards.storage.rook.scripted import RECORD, Scripted, osd, pod
 from tests.support.golden_cases import assert_golden
@@ -270,7 +271,7 @@ def test_release_needs_no_toolbox_if_no_flag_was_set(ceph: Scripted, disks: Disk
 def test_osd_has_returned_once_it_answers_or_was_purged_by_hand(ceph: Scripted) -> None:
     for up, version in ((0, "18"), (1, "\n")):
         ceph.osds[0]["up"], ceph.answers["tell osd.0 version"] = up, version
-        with pytest.raises(Refused, match=r"osd\.0 of Node a has not returned.*purge-osd 0 --force"):
+        with pytest.raises(CopiesMissing, match=r"osd\.0 of Node a has not returned.*purge-osd 0 --force"):
             steps.await_return(ceph.call(Disks.KEPT), RECORD)
     ceph.answers["tell osd.0 version"] = "18"
     steps.await_return(ceph.call(Disks.KEPT), RECORD)
@@ -377,3 +378,49 @@ def test_advice_of_a_refusal(ceph: Scripted, case: str) -> None:
 
 def test_drill_names_the_recorded_osds() -> None:
     assert "uuid-0" in steps.describe(RECORD)
+
+
+def with_the_word(ceph: Scripted) -> StepContext:
+    call = ceph.call(Disks.KEPT)
+    return replace(call, hook_values={**call.hook_values, DATA_ELSEWHERE_INPUT: "true"})
+
+
+def with_a_working_disk(ceph: Scripted) -> dict:
+    """Give Node `a` a second OSD, which works. Return the record of both."""
+    ceph.osds.append(osd(3))
+    ceph.objects["Deployment"].append(osd_deployment(3, "uuid-3", "a.lab") | {"status": {"readyReplicas": 1}})
+    ceph.answers["tell osd.3 version"] = "18"
+    ceph.answers["tell osd.* flush_pg_stats"] += "osd.3: 13\n"
+    ceph.answers["pg dump osds"]["osd_stats"].append({"osd": 3, "seq": 13})
+    return RECORD | {"osds": ["uuid-0", "uuid-3"]}
+
+
+@pytest.mark.parametrize("disks", Disks)
+def test_node_with_a_failed_and_a_working_disk_goes_only_with_enough_copies_on_the_others(ceph, disks) -> None:
+    record = with_a_working_disk(ceph)
+    steps.prepare(ceph.call(disks), record)
+    ceph.group["avail_no_missing"] = ["1", "3"]
+    with pytest.raises(Refused, match="has 1 complete copies on other OSDs"):
+        steps.prepare(ceph.call(disks), record)
+    assert steps.prepare(with_the_word(ceph), record), "kept disks are not destroyed"
+
+
+def test_only_the_kept_osd_that_has_not_returned_is_purged_and_rook_looks_at_its_new_disk(ceph: Scripted) -> None:
+    record = with_a_working_disk(ceph)
+    assert ceph.applied(steps.discard(with_the_word(ceph), record)) == [PURGE]
+    del ceph.osds[0], ceph.changes[:]
+    assert ceph.applied(steps.discard(with_the_word(ceph), record)) == [DELETE]
+    del ceph.objects["Deployment"][0], ceph.changes[:]
+    assert steps.discard(with_the_word(ceph), record) == []
+
+    ceph.objects["Pod"].append(pod("rook-ceph-operator", "b"))
+    assert steps.plan_disk_rescan(ceph.call(Disks.KEPT), record) == []
+    assert ceph.applied(steps.plan_disk_rescan(with_the_word(ceph), record)) == ["delete rook-ceph-operator u 7"]
+
+
+@pytest.mark.parametrize(("change", "cause"), [*DOUBTS, (lambda ceph: ceph.osds[0].update(up=1), "is running")])
+def test_word_purges_no_kept_osd_that_may_be_needed_or_alive(ceph: Scripted, change: Change, cause: str) -> None:
+    change(ceph)
+    with pytest.raises(Refused, match=cause):
+        steps.discard(with_the_word(ceph), RECORD)
+    assert ceph.changes == []

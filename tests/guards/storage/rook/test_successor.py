@@ -169,6 +169,6 @@ def test_node_without_a_hostname_label_is_to_be_listed_by_its_name(ceph: Scripte
 
 
 def test_no_node_is_looked_up_without_a_successor(ceph: Scripted) -> None:
-    call = replace(ceph.call(Disks.KEPT), hook_values={"node": "a"}, log=pytest.fail)
+    call = replace(ceph.call(Disks.KEPT), hook_values={"node": "a", "machine": "old", "successor": ""}, log=pytest.fail)
     with pytest.raises(Refused, match="has not returned"):
         steps.await_return(call, RECORD)

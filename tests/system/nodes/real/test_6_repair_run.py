@@ -23,6 +23,10 @@ class Outage:
     instance: str
     """The PostgreSQL instance of the replica."""
 
+    @property
+    def replace_the_replica(self) -> str:
+        return f"capi-rollout submit --replace {self.replica} --data-exists-elsewhere --yes --watch"
+
     def removed(self) -> set[str]:
         return self.workers.difference(self.lab.machines("workers")).union(self.lab.leaving())
 
@@ -66,13 +70,13 @@ def outage_of(lab: Lab) -> Iterator[Outage]:
     assert rows["instances"] == 2
 
 
-def test_a_repair_run_removes_only_the_named_one_of_two_workers_that_are_off(small_database: Lab) -> None:
+def test_only_the_named_one_of_two_workers_that_are_off_is_removed(small_database: Lab) -> None:
     lab = small_database
     lab.install(parameters={"repairAfter": "1m"})
     with outage_of(lab) as outage:
         lab.management("annotate", "machine", outage.replica, "cluster.x-k8s.io/delete-machine=true")
         last_copy = f"{outage.primary} may hold the last copy"
-        assert last_copy in outage.failing_run(f"{REPAIR} --machine {outage.replica}")
+        assert lab.shell(outage.replace_the_replica).wait() == 0
         assert outage.removed() == {outage.replica}
         assert last_copy in outage.failing_run(REPAIR)
         assert last_copy in outage.failing_run("capi-rollout submit --acknowledge --watch")
@@ -84,8 +88,10 @@ def test_with_a_storage_line_a_named_worker_stays_until_the_database_is_healthy_
     lab.guard(database.WIPED, "parameters: {repairAfter: 1m}")
     with outage_of(lab) as outage:
         lab.management("annotate", "machine", outage.replica, "cluster.x-k8s.io/delete-machine=true")
-        named = f"{REPAIR} --machine {outage.replica}"
-        assert "cloudnativepg" in outage.failing_run(named)
+        held = lab.shell(f"{outage.replace_the_replica} --timeout 4m")
+        assert held.wait() != 0
+        assert "may be the last copy of PostgreSQL Cluster" in " ".join(held.output.split())
+        assert lab.shell("capi-rollout stop").wait() == 0
         assert outage.removed() == set()
         outage.bring_the_database_back()
-        assert lab.shell(named).wait() == 0
+        assert lab.shell(outage.replace_the_replica).wait() == 0

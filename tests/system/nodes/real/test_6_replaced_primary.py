@@ -15,7 +15,7 @@ def test_replacing_the_node_of_the_primary_loses_no_committed_row(doomed_lab: La
         before = lab.machines().keys()
         with database.written_to(lab) as rows:
             old_primary, node = database.instance(lab, "primary")
-            assert lab.shell(f"capi-rollout submit --replace {node} --watch --timeout 20m </dev/null").wait() == 0
+            assert lab.shell(f"capi-rollout submit --replace {node} --yes --watch --timeout 20m").wait() == 0
             wait_for("the database is healthy", lambda: database.is_healthy(lab), 30)
             new_primary, _ = database.instance(lab, "primary")
     after = lab.machines().keys()

@@ -39,7 +39,7 @@ def replace_the_primary(lab: Lab, *lines: str) -> Figures:
     old_primary, node = database.instance(lab, "primary")
     lab.management("annotate", "machine", node, f"{SKIP_DRAIN}=true")
     with database.written_to(lab) as rows:
-        command = lab.shell(f"capi-rollout submit --replace {node} --watch --timeout 20m </dev/null")
+        command = lab.shell(f"capi-rollout submit --replace {node} --yes --watch --timeout 20m")
         wait_for(f"{node} is being deleted", lambda: node in lab.leaving() or node not in lab.machines(), 900)
         primary = lab.workload.get("clusters.postgresql.cnpg.io/db")["status"]["currentPrimary"]
         assert command.wait() == 0

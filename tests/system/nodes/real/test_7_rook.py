@@ -9,7 +9,7 @@ from ci.cluster.kind.offline import upgradable
 from ci.cluster.nodes import lab as nodes
 from tests.system.nodes import rook as installation
 from tests.system.nodes.hosts import AWAIT_HOST, Host, rename, wipe
-from tests.system.nodes.lab import Lab, execute
+from tests.system.nodes.lab import Lab, execute, holds, wait_for
 from tests.system.nodes.rook import Rook
 
 pytestmark = [pytest.mark.nodes, pytest.mark.timeout(5400)]
@@ -26,9 +26,9 @@ def rook(management: None) -> Iterator[Rook]:
     nodes.remove(NAME)
 
 
-def finish(rook: Rook, old: Collection[str]) -> None:
+def finish(rook: Rook, old: Collection[str], command: str = SUBMIT) -> None:
     """Let a run replace the old workers. Afterwards each worker has a monitor and an OSD again."""
-    assert rook.lab.shell(SUBMIT).wait() == 0
+    assert rook.lab.shell(command).wait() == 0
     workers = sorted(rook.lab.machines("workers"))
     assert set(old).isdisjoint(workers)
     assert rook.is_healthy()
@@ -38,6 +38,20 @@ def finish(rook: Rook, old: Collection[str]) -> None:
 
 def leave_a_file_system(host: Host) -> None:
     execute("mkfs.ext4", "-q", str(host.disk))
+
+
+def test_host_that_dies_with_its_disk_is_replaced_by_one_command(rook: Rook) -> None:
+    lab, original = rook.lab, rook.osds()
+    lab.guard("{kind: rook, disks: wiped, grace: 30s}")
+    dead = rook.nodes_of("mgr")[0]  # the worst one to lose
+    rook.hosts.changes += [(wipe, rename)]
+    with rook.written_to() as objects:
+        execute("docker", "kill", dead)
+        wait_for(f"{dead} is down", lambda: not holds(lab.machines()[dead], "Ready"))
+        finish(rook, [dead], f"capi-rollout submit --replace {dead} --yes --watch")
+    assert len(original & rook.osds()) == 2
+    assert objects["objects"] > 100
+    assert objects["lost"] == 0
 
 
 def test_every_disk_is_wiped_and_one_that_rook_does_not_take_stops_the_rollout_until_it_is(rook: Rook) -> None:
@@ -108,8 +122,8 @@ def test_commit_whose_successor_gets_no_osd_is_reverted_with_the_printed_command
         explained = lab.shell("capi-rollout explain")
         explained.wait()
         assert "gate open" not in explained.output
-        retry = re.search(f"submit .*--machine {successor}", explained.output)[0]
-        assert lab.shell(f"capi-rollout {retry} --watch").wait() == 0
+        retry = re.search(f"submit .*--replace {successor}.*", explained.output)[0]
+        assert lab.shell(f"capi-rollout {retry} --yes --watch").wait() == 0
         assert rook.is_healthy()
     assert len(old.keys() & lab.machines("workers").keys()) == 2
     assert successor not in lab.machines()

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from guards.shared.workload_access import KUBECONFIGS_SECRET
+from guards.shared.workload_access import KUBECONFIGS_SECRET, storage_secret_name
 from guards.storage.cloudnativepg.objects import INSTANCE_LABEL
 from guards.storage.cloudnativepg.profile import GROUP
 from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
@@ -93,7 +93,9 @@ class Database:
 def database(lab: Lab, worker: str) -> Iterator[Database]:
     """Connect a lab that has the settings `DATABASE`, and yield a healthy database with its replica on this Machine."""
     steps = Steps(lab.management, Site.load(lab.site))
-    steps.store(KUBECONFIGS_SECRET, (*load_storage_profile(steps.entry).read_access_rules, *STEP_READ_GRANTS))
+    profile = load_storage_profile(steps.entry)
+    steps.store(KUBECONFIGS_SECRET, (*profile.read_access_rules, *STEP_READ_GRANTS))
+    steps.store(storage_secret_name(steps.entry.kind), profile.write_access_rules)
     (node,) = (each["status"]["nodeRef"]["name"] for each in lab.seen.machines if each["metadata"]["name"] == worker)
     own_node = json.loads(lab.kubectl("get", "nodes", "-o", "json"))["items"][0]["metadata"]["labels"][HOSTNAME]
 
