@@ -10,7 +10,7 @@ A reboot or delete is stored before it is sent, so that a crash cannot make a ru
 3. `prune_remediations` drops it once its machine is gone and it no longer counts against `maxRemediations`.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -32,6 +32,7 @@ _BUDGET_PERIOD = timedelta(hours=24)  # a reboot or delete counts against `maxRe
 MAX_SENTENCE_BYTES = 4_000
 MAX_COMMANDS_BYTES = 8_000
 MAX_CAUSES_BYTES = 7_000
+_MAX_OLD_BYTES = 600  # for the message, and for the causes, of each failure before the latest two runs
 
 
 class Action(StrEnum):
@@ -123,7 +124,7 @@ class LastRun:
     message: Annotated[str, stored_as("sentence")]
     recorded_at: Annotated[datetime, stored_as("at")]
     earlier_failed_run: Annotated[LastRun | None, stored_as("earlier")] = None
-    """The result of an older, failed run.
+    """The result of an older, failed run, which may have one of its own.
 
     It is kept until a later run has supervised all the pools of that failed run.
     """
@@ -133,6 +134,12 @@ class LastRun:
     """The findings for which the run failed, with their remedies."""
     failure_label: Annotated[str, stored_as("label")] = field(default="", compare=False)
     """The kind of failure with which the status message begins, such as `refused`. Often empty."""
+
+    def with_earlier_runs(self) -> Iterator[LastRun]:
+        """Yield this run, and then the failed ones that are kept beside it, the latest first."""
+        yield self
+        if self.earlier_failed_run:
+            yield from self.earlier_failed_run.with_earlier_runs()
 
     @property
     def result(self) -> Result:
@@ -297,20 +304,29 @@ def with_run_result(last: LastRun, result: Result) -> LastRun:
 
 
 def find_uncovered_failure(last: LastRun | None, run_uid: str, pool_uids: Collection[str]) -> LastRun | None:
-    """Return the latest failed run that involved a pool outside this run's `pool_uids`, or None.
+    """Return the latest failed run that involved a pool outside this run's `pool_uids`, linked to the earlier ones.
 
-    This run cannot fix that failure, so the Lease must keep it. `last` is the result stored in the Lease, which may be
-    this run's own.
+    This run cannot fix those failures, so the Lease must keep them: at most one for each pool, and all but the latest
+    in short. `last` is the result stored in the Lease, which may be this run's own.
     """
     if last is None:
         return None
     if last.run_uid == run_uid:
         return last.earlier_failed_run
 
-    for stored_run in (last, last.earlier_failed_run):
-        if stored_run is None:
-            continue
-        has_failed = stored_run.exit not in (None, Exit.DONE)
-        if has_failed and any(uid not in pool_uids for uid in stored_run.pool_generations):
-            return replace(stored_run, earlier_failed_run=None)
-    return None
+    covered = set(pool_uids)
+    failures = []
+    for stored_run in last.with_earlier_runs():
+        if stored_run.exit not in (None, Exit.DONE) and not covered.issuperset(stored_run.pool_generations):
+            failures.append(stored_run)
+            covered.update(stored_run.pool_generations)
+
+    kept = None
+    for failure in reversed(failures):
+        kept = replace(failure, earlier_failed_run=_shortened(kept) if kept else None)
+    return kept
+
+
+def _shortened(run: LastRun) -> LastRun:
+    message, causes = run.result.reason_within(_MAX_OLD_BYTES), shrink_findings(run.causes, _MAX_OLD_BYTES)
+    return replace(run, message=message, causes=causes, pause_commands=())

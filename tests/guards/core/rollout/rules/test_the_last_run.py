@@ -177,7 +177,20 @@ def test_control_plane_budget_violation_still_blocks_new_runs_after_a_workers_on
     assert find_uncovered_failure(replace(breach, exit=0), "uid-2", ["uid-workers"]) is None
 
 
-def test_lease_remembers_only_the_later_of_two_failed_runs() -> None:
+def test_lease_remembers_the_failure_of_each_pool_until_a_run_supervises_that_pool() -> None:
+    def kept_by(run_uid: str, *pools: str) -> LastRun | None:
+        return find_uncovered_failure(last, run_uid, pools)
+
+    last = None
+    for name in "abc":
+        failure = replace(BREACH, run_uid=name, pool_generations={name: 1}, message="x" * 3000)
+        last = replace(failure, earlier_failed_run=kept_by(name, name))
+    everything = list(kept_by("replacement").with_earlier_runs())
+    assert [(run.run_uid, len(run.message) < 1000) for run in everything] == [("c", False), ("b", True), ("a", True)]
+    assert [run.run_uid for run in kept_by("next", "b").with_earlier_runs()] == ["c", "a"]
+
+
+def test_lease_remembers_only_the_later_of_two_failed_runs_of_the_same_pools() -> None:
     assert find_uncovered_failure(replace(BREACH, earlier_failed_run=BREACH), "uid-2", ["uid-workers"]) == BREACH
 
 
