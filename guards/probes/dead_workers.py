@@ -1,9 +1,10 @@
-"""Ask the `storage` systems to prove that the volumes on a dead worker have other copies.
+"""Ask the `storage` systems to prove that the volumes on a dead worker or a named machine have other copies.
 
 `guards.core.gate.conditions.dead_workers` decides what follows from the answer. Waivers do not apply to it.
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
 from functools import partial
 
 from guards.core.outcomes import UnprovenCopy
@@ -22,12 +23,17 @@ _MAX_CAUSE_CHARS = 400
 
 
 def examine_dead_workers(context: ProbeContext) -> dict[str, tuple[UnprovenCopy, ...]]:
-    """Return what is unproven about each worker whose Node is not Ready, by the UID of its Machine."""
+    """Return what is unproven about the named machine and each worker whose Node is not Ready, by Machine UID."""
+    named_name = context.parameters.replace_machine
     dead_nodes = {}
     for machine in context.snapshot.machines:
-        is_dead = machine.node_name and machine.node_ready_status is not Ready.TRUE and not machine.deleting_since
-        is_covered = machine.scope is Scope.WORKERS or machine.is_remediation_due
-        if is_dead and is_covered and machine.node_ready_since:
+        if not machine.node_name or machine.deleting_since or (named_name and machine.name != named_name):
+            continue
+        is_covered = machine.scope is Scope.WORKERS or machine.is_remediation_due or named_name
+        if machine.node_ready_status is Ready.TRUE:
+            if named_name:
+                dead_nodes[machine.uid] = DeadNode(machine.node_name, timedelta(0), is_up=True)
+        elif is_covered and machine.node_ready_since:
             down_for = context.snapshot.server_time - machine.node_ready_since
             dead_nodes[machine.uid] = DeadNode(machine.node_name, down_for)
 

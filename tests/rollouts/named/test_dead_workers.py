@@ -1,4 +1,4 @@
-"""`--replace` takes a dead worker. One that may have a last copy needs `--machine` too."""
+"""`--replace` takes a dead worker. One that may have a last copy needs the word too."""
 
 import pytest
 
@@ -53,7 +53,7 @@ def test_each_of_two_dead_workers_needs_the_word() -> None:
     for name in ("w-2", "w-1"):
         refused = replace_machine(lab, name, HOUR)
         refused.refused("repair")
-        assert (name in lab.removed, f"--replace {name} --machine {name}" in refused.sentence) == (False, True)
+        assert (name in lab.removed, f"--replace {name} --data-exists-elsewhere" in refused.sentence) == (False, True)
         assert replace_machine(lab, name, HOUR, repairMachines=name).exit == 0
     assert (lab.removed, is_whole(lab)) == (["w-2", "w-1"], True)
 
@@ -63,46 +63,6 @@ def test_second_check_alone_keeps_a_last_copy(monkeypatch) -> None:
     lab = two_dead_workers()
     run = replace_machine(lab, "w-2", HOUR)
     assert (run.exit, lab.grants, "named:" in run.sentence) == (1, [], True)
-
-
-@pytest.mark.parametrize("name", ["w-2", "cp-2"])
-def test_failing_check_holds_a_dead_machine_despite_the_word(name: str) -> None:
-    lab = Lab()
-    lab.check(lambda: False)
-    lab.break_node(name)
-    held = replace_machine(lab, name, HOUR, repairMachines=name)
-    held.refused("check")
-    assert (lab.grants, "delete-a-machine-by-hand" in held.sentence) == ([], True)
-
-
-def dead_worker_fails_a_check_for_repairs() -> Lab:
-    lab = Lab()
-    lab.check(lambda: is_whole(lab), skip_for_repair=True)
-    lab.break_node("w-2")
-    lab.advance(HOUR)
-    return lab
-
-
-def test_word_skips_a_check_that_allows_repairs() -> None:
-    lab = dead_worker_fails_a_check_for_repairs()
-    held = replace_machine(lab, "w-2", HOUR)
-    held.refused("check")
-    assert (lab.grants, "--replace w-2 --machine w-2" in held.sentence) == ([], True)
-    assert (replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit, lab.removed) == (0, ["w-2"])
-
-
-def test_word_skips_no_check_while_another_machine_is_down() -> None:
-    lab = dead_worker_fails_a_check_for_repairs()
-    lab.break_node("w-3")
-    lab.advance(HOUR)
-    assert (replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit, lab.grants) == (3, [])
-
-
-def test_word_skips_no_check_for_a_healthy_machine() -> None:
-    lab = Lab()
-    lab.check(lambda: False, skip_for_repair=True)
-    run = replace_machine(lab, "w-2", HOUR, repairMachines="w-2", workersTimeout="30m")
-    assert (run.exit != 0, lab.grants) == (True, [])
 
 
 @pytest.mark.parametrize("provision", [100, 1000], ids=["awaits its check", "awaits its host"])
@@ -170,10 +130,15 @@ def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
 def test_word_for_a_healthy_machine_skips_no_check_that_failed_before_it_died(name: str) -> None:
     lab = Lab()
     lab.check(lambda: False, skip_for_repair=True)
-    lab.at(300, lambda: faults.cut_power(lab, name))
-    run = replace_machine(lab, name, HOUR, repairMachines=name)
+    attend(lab, name)
+    run = lab.start(replaceMachine=name, repairMachines=name)
+    run.publish("Pending")
+    lab.advance(10)
+    faults.cut_power(lab, name)
+    lab.advance(60)
+    run.execute(HOUR)
     assert lab.removed == []
-    assert f"--replace {name} --machine {name}" in run.sentence
+    assert f"--replace {name} --data-exists-elsewhere" in run.sentence
 
 
 def test_word_for_a_healthy_worker_does_not_cover_its_death_during_a_rebuild() -> None:

@@ -76,7 +76,7 @@ def test_active_run_is_described_as_one_for_a_single_machine(verb):
     lab.check(lambda: False)
     replace_machine(lab, "w-2", 200)
     assert "run-1 replaces only w-2" in read(lab, verb)
-    assert advised(lab, verb) == []
+    assert set(advised(lab, verb)) <= {"stop", "submit --replace w-2 --data-exists-elsewhere"}
 
 
 def test_after_an_unused_go_ahead_no_rollout_is_advised_until_the_next_commit():

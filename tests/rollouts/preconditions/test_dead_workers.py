@@ -8,13 +8,13 @@ from guards.simulator.controllers.health_checks import add_health_check
 from tests.rollouts.preconditions.test_linstor import ENTRY, OnLinstor, api  # noqa: F401 - a fixture
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.rollouts.lab import HOUR, REPAIR
-from tests.support.rollouts.replacing import replace_machine
+from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.storage.linstor_api import WIPED, LinstorApi
 from workflows.site.storage_levels import storage_entry_checks
 
 pytestmark = pytest.mark.thorough
 
-WORD = "--replace w-2 --machine w-2"
+WORD = "--replace w-2 --data-exists-elsewhere"
 
 
 @pytest.fixture
@@ -113,9 +113,14 @@ def test_probe_that_has_not_run_is_no_proof(lab):
 
 
 def test_word_from_before_the_failure_is_no_proof(lab):
-    lab.check(lambda: lab.seconds > 1500)
-    lab.at(100, lambda: faults.cut_power(lab, "w-2"))
-    assert (WORD in replace(lab, repairMachines="w-2", repairAfter="30m").sentence, lab.grants) == (True, [])
+    attend(lab, "w-2")
+    run = lab.start(replaceMachine="w-2", repairMachines="w-2", **ENTRY)
+    run.publish("Pending")
+    lab.advance(10)
+    faults.cut_power(lab, "w-2")
+    lab.advance(60)
+    run.execute(HOUR)
+    assert (WORD in run.sentence, lab.grants) == (True, [])
 
 
 def test_users_own_check_still_holds(lab):
@@ -126,10 +131,11 @@ def test_users_own_check_still_holds(lab):
 
 
 @pytest.mark.parametrize("other", ["w-4", "cp-2"])
-@pytest.mark.parametrize("word", ["", "w-2"])
-def test_proof_counts_only_while_every_other_machine_is_available(lab, other, word):
+def test_only_the_word_counts_while_another_machine_is_down(lab, other):
     kill(lab, "w-2", other)  # w-4 shares no volume with w-2
-    assert (replace(lab, repairMachines=word).exit, lab.grants) == (3, [])
+    assert (replace(lab).exit, lab.grants) == (3, [])
+    replace(lab, repairMachines="w-2")
+    assert lab.removed == ["w-2"]
 
 
 def test_proof_does_not_count_beside_an_open_replacement(lab):
@@ -142,10 +148,30 @@ def test_proof_does_not_count_beside_an_open_replacement(lab):
     assert lab.removed == ["w-1"]
 
 
-def test_dead_control_plane_machine_is_not_excused(lab):
-    kill(lab, "cp-1")  # it has the tie-breakers
-    replace(lab, "cp-1").refused("check")
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_named_control_plane_machine_needs_the_same_proof(lab, is_noticed):
+    del lab.linstor.nodes["cp-2"]
+    lab.linstor.join("cp-2", with_disks=True)
+    lab.linstor.volume("member", "cp-2", "w-1")
+    faults.cut_power(lab, "cp-2")
+    if is_noticed:
+        lab.linstor.fail("cp-2")
+    lab.advance(REPAIR + 60)
+    run = replace(lab, "cp-2", workersTimeout="30m")
+    assert (lab.removed, "apps/member" in run.sentence) == ((["cp-2"], False) if is_noticed else ([], True))
+
+
+def test_ready_worker_whose_storage_has_failed_goes_on_the_proof(lab):
+    lab.linstor.fail("w-2")
+    run = replace(lab)
+    assert (run.exit, lab.removed, lab._is_healthy(), lab.fewest_copies) == (0, ["w-2"], True, 1), run.sentence
+
+
+def test_ready_worker_stays_if_the_storage_has_failed_on_another(lab):
+    lab.linstor.fail("w-1")
+    replace_machine(lab, "w-2", 900, **ENTRY, waive="last-copy,storage-setup")
     assert lab.grants == []
+    assert any("not proven" in page.text and WORD in page.text for page in lab.urgent)
 
 
 def test_run_waits_quietly_until_the_storage_can_have_noticed(lab):

@@ -12,7 +12,7 @@ delays its removal until that is long enough. This applies to a *broken* machine
 from collections.abc import Iterator
 from datetime import timedelta
 
-from guards.core.gate.machines.health import is_due
+from guards.core.gate.machines.health import needs_no_wait
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.model import Machine, Pool
 from guards.core.observations import Downtime
@@ -62,10 +62,10 @@ def _lacks_a_ready_node(machine: Machine) -> bool:
 def _remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
     """Return how much longer a run must see the machine down before it may be repaired.
 
-    The result is zero unless the machine has no Ready Node and counts as broken or degraded. A MachineHealthCheck's
-    verdict needs no confirmation.
+    The result is zero unless the machine has no Ready Node and counts as broken or degraded. The verdict of a
+    MachineHealthCheck or of a person needs no confirmation.
     """
-    if not _lacks_a_ready_node(machine) or is_due(machine):
+    if not _lacks_a_ready_node(machine) or needs_no_wait(machine, poll):
         return timedelta(0)
     if classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)

@@ -3,26 +3,24 @@
 A check such as "Ceph is healthy" must pass for its `stableFor` period, counted from the cluster's last disturbance. The
 gate asks through `health_check_waits`. The remediation of stuck machines calls `check_waits_for_machines` directly.
 
-A check may fail because of the very machine that is to be removed, and waiting would then never end. So there are three
-exceptions:
+A check may fail because of the very machine that is to be removed, and waiting would then never end. So a failing check
+is *postponed*, and required only of the successor, if something else shows that the machine's data exists elsewhere:
 
-- In a *retry*, the operator has named a successor that is to be replaced again. The failing checks of its pool are
-  deferred to the next successor. So are all that fail for a dead worker that both `--replace` and `--machine` name,
-  but only beside another open replacement, for which no check could pass without that worker.
-- A machine is *broken* if its Node has been down for `repairAfter`. It may skip a failing check that has
-  `skipForRepair`, unless `reasons_not_to_skip` objects or another replacement is under way.
-- The failing checks of the `storage` entries are deferred to the successor of a broken worker, if nothing else is down
-  or being replaced. `dead_workers` holds that worker instead, until its data is known to exist elsewhere.
+- for any check, the user's word (`--data-exists-elsewhere`);
+- for the checks of the `storage` entries, their proof of other copies (`dead_workers`);
+- for a check with `skipForRepair`, that it passed until the machine broke (`reasons_not_to_skip`).
+
+Only the word for a machine that is down counts while another one is unavailable or being replaced.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 
-from guards.core.gate.conditions.dead_workers import copy_proof_waits, needs_proof
-from guards.core.gate.conditions.named_machine import give_up_remedy, replacements_in_the_way
+from guards.core.gate.conditions.dead_workers import copy_proof_waits, needs_proof, word_remedy
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
-from guards.core.gate.machines.health import never_had_a_node
-from guards.core.gate.machines.named import is_given_up, is_vouched_for
+from guards.core.gate.machines.consent import has_word
+from guards.core.gate.machines.health import is_down, is_named, never_had_a_node
+from guards.core.gate.machines.named import is_vouched_for
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.gate.machines.roster import is_in_service, pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
@@ -35,9 +33,8 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated, names_with_verb
-from guards.parameters import Scope
 from guards.shared.check_specs import Check
-from guards.shared.messages.remedies import Remedy
+from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.runs import RunKind
 from guards.shared.speed import replace
 from guards.shared.values import Ready
@@ -56,9 +53,15 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
 
     Failing checks come before those that pass but must keep passing for longer.
     """
-    deferred = _deferred_checks(poll, pool, removal)
+    candidates = removal_candidates(poll, pool, removal)
+    by_word, by_proof = [], []
+    if len(candidates) == 1:
+        by_word = _checks_replaced_by_word(poll, pool, removal)
+        by_proof = checks_replaced_by_proof(poll, candidates[0])
+    waits_by_check = _waits_by_check(poll, pool, removal.machines)
+    failing = [check for check, wait in waits_by_check.items() if is_failing_check(wait) and check not in by_word]
     is_broken = removal.loss is Loss.BROKEN
-    waits = list(check_waits_for_machines(poll, pool, removal.machines, broken=is_broken, deferred=deferred))
+    waits = list(_unless_postponed(poll, waits_by_check, removal.machines, [*by_word, *by_proof], broken=is_broken))
 
     if any(is_failing_check(wait) for wait in waits):
         # Detect a deadlock: the check may need a worker that Cluster API creates only after this upgrade.
@@ -66,27 +69,57 @@ def health_check_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
         if cycle:
             yield Wait("cycle", cycle, key=removal.key, remedies=upgrade_cycle_remedies(poll, removal), urgent=True)
     yield from sorted(waits, key=lambda wait: not is_failing_check(wait))
-    yield from copy_proof_waits(poll, pool, removal)
+    for machine in candidates:
+        if _rests_on_proof(poll, machine, failing):
+            yield from copy_proof_waits(poll, machine)
 
 
-def _deferred_checks(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
-    """Return the checks that are left to the successor, because the machine that goes may be why they fail."""
-    if is_given_up(poll, removal) and replacements_in_the_way(poll, removal.machines[0]):
-        return list(poll.parameters.checks)
-    if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
-        return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
-    candidates = removal_candidates(poll, pool, removal)
-    return checks_replaced_by_proof(poll, candidates[0]) if len(candidates) == 1 else []
+def needs_word(poll: Poll, machine: Machine, failing_checks: Collection[Check]) -> bool:
+    """Return whether a run with `--replace` and without the word would not get past these checks, or lacks a proof."""
+    if not set(failing_checks).issubset(checks_replaced_by_proof(poll, machine)):
+        return True
+    known_gaps = poll.snapshot.probe_results.unproven_copies.get(machine.uid)
+    return bool(known_gaps) and _rests_on_proof(poll, machine, failing_checks)
+
+
+def _rests_on_proof(poll: Poll, machine: Machine, failing_checks: Collection[Check]) -> bool:
+    """Return whether the machine needs a proof of other copies. The word covers none of `failing_checks`."""
+    if needs_proof(poll, machine):
+        return not has_word(poll, machine)
+    return any(check in failing_checks for check in checks_replaced_by_proof(poll, machine))
 
 
 def checks_replaced_by_proof(poll: Poll, machine: Machine) -> list[Check]:
-    """Return the checks of the `storage` entries, if this broken worker is all that their storage lacks."""
-    if not needs_proof(poll, machine) or any(describe_other_outages(poll, machine)):
-        return []
-    if any(record.removal_started_at for record in other_replacements(poll, [machine])):
+    """Return the checks of the `storage` entries, if this broken or named machine may be all that its storage lacks."""
+    if not (needs_proof(poll, machine) or is_named(machine, poll)) or not _is_only_suspect(poll, machine):
         return []
     prefixes = tuple(entry.check_prefix for entry in poll.parameters.storage)
     return [check for check in poll.parameters.checks if check.name.startswith(prefixes)]
+
+
+def _checks_replaced_by_word(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
+    """Return the checks for which the user's word stands in. It covers only what the user could know."""
+    (machine,) = removal.machines
+    checks = poll.parameters.checks
+    has_current_word = is_vouched_for(poll, machine) and has_word(poll, machine)
+    if has_current_word and removal.takes_only_unavailable:
+        return list(checks)
+    if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
+        return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
+    if has_current_word and _is_only_suspect(poll, machine):
+        # A check that has passed during this run shows a new fault, which may be on any machine.
+        return [check for check in checks if check.key not in poll.run_state.check_passing_periods]
+    return []
+
+
+def _is_only_suspect(poll: Poll, machine: Machine) -> bool:
+    """Return whether no other machine is unavailable, and no copies of another may still be rebuilding."""
+    return not any(describe_other_outages(poll, machine)) and not _other_rebuilds(poll, machine)
+
+
+def _other_rebuilds(poll: Poll, machine: Machine) -> list[Replacement]:
+    records = other_replacements(poll, [machine])
+    return [record for record in records if record.removal_started_at and record.successor_name != machine.name]
 
 
 def _removes_checked_successor(poll: Poll, removal: Removal) -> bool:
@@ -102,33 +135,44 @@ def _removes_checked_successor(poll: Poll, removal: Removal) -> bool:
     )
 
 
-def check_waits_for_machines(
-    poll: Poll, pool: Pool, machines: Collection[Machine], *, broken: bool, deferred: Collection[Check] = ()
-) -> Iterator[Wait]:
+def check_waits_for_machines(poll: Poll, pool: Pool, machines: Collection[Machine], *, broken: bool) -> Iterator[Wait]:
     """Yield a reason to wait for each health check that does not yet allow these machines to be removed.
-
-    The pool's own checks apply, and so do those of any other pool in which a replacement is in progress. A
-    check in `deferred` is ignored while it fails.
 
     Set `broken` if the machines are broken. A failing check with `skipForRepair` may then be skipped.
     """
+    return _unless_postponed(poll, _waits_by_check(poll, pool, machines), machines, postponed=(), broken=broken)
+
+
+def _unless_postponed(
+    poll: Poll,
+    waits: Mapping[Check, Wait],
+    machines: Collection[Machine],
+    postponed: Collection[Check],
+    *,
+    broken: bool,
+) -> Iterator[Wait]:
+    """Yield the waits, except for a check that fails and is postponed. One that passes must still do so for long."""
+    for check, wait in waits.items():
+        if not is_failing_check(wait):
+            yield wait
+        elif check in postponed:
+            continue
+        elif broken:
+            yield from _wait_unless_skippable(poll, check, wait, machines)
+        else:
+            named = [machine for machine in machines if is_named(machine, poll)]
+            yield replace(wait, remedies=_named_machine_remedies(poll, named[0])) if named else wait
+
+
+def _waits_by_check(poll: Poll, pool: Pool, machines: Collection[Machine]) -> dict[Check, Wait]:
+    """Return the waits for the pool's own checks, and for those of any pool in which a replacement is in progress."""
     started_records = [
         record for record in open_replacements(poll) if record.removal_started_at and not record.awaits_only_workloads
     ]
     disturbed_at = _last_disturbance_time(poll, pool, started_records)
     removal_name = f"{pool.reference} {join_truncated(machine.name for machine in machines)}"
-    pool_keys = [pool_key_of(pool)] + [record.pool_key for record in started_records]
-    for check in checks_for_pools(poll, pool_keys):
-        wait = find_check_wait(poll, check, disturbed_at, removal_name)
-        if wait is None:
-            continue
-        is_failing = is_failing_check(wait)
-        if is_failing and check in deferred:
-            continue
-        if is_failing and broken:
-            yield from _wait_unless_skippable(poll, check, wait, machines)
-        else:
-            yield wait
+    checks = checks_for_pools(poll, [pool_key_of(pool)] + [record.pool_key for record in started_records])
+    return {check: wait for check in checks if (wait := find_check_wait(poll, check, disturbed_at, removal_name))}
 
 
 def _last_disturbance_time(poll: Poll, pool: Pool, started_replacements: list[Replacement]) -> datetime | None:
@@ -175,33 +219,33 @@ def _wait_unless_skippable(poll: Poll, check: Check, wait: Wait, machines: Colle
     if reasons:
         distinct_reasons = "; ".join(dict.fromkeys(reasons))
         reason = f"it is broken, but {wait.reason}, and {distinct_reasons}"
-        remedies = _broken_machine_remedies(poll, check, next(iter(machines)))
+        remedies = _broken_machine_remedies(poll, next(iter(machines)))
         yield replace(wait, reason=reason, remedies=remedies, urgent=True)
 
 
-def _broken_machine_remedies(poll: Poll, check: Check, machine: Machine) -> tuple[Remedy, ...]:
+def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
     """Return the remedies for a broken machine that a failing check holds.
 
     A successor needs no override, because it can be retried. Notifications and `explain` say how.
     """
-    if poll.parameters.kind is RunKind.REPLACE:
-        may_skip = check.skip_for_repair and not any(describe_other_outages(poll, machine))
-        lacks_word = not is_vouched_for(poll, machine)
-        may_pass = lacks_word and (may_skip or replacements_in_the_way(poll, machine))
-        way_out = give_up_remedy(poll, machine) if may_pass else _manual_delete_remedy(poll, machine)
-        return commands.repair_remedy(poll, machine), way_out
-    if any(record.successor_name == machine.name for record in open_replacements(poll)):
-        return commands.repair_remedy(poll, machine), commands.explain_remedy(poll)
-    text = commands.describe_override(machine.name)
-    return commands.repair_remedy(poll, machine), commands.override_remedy(poll, machine, text)
+    if is_named(machine, poll):
+        way_out = word_remedy(poll, machine)
+    elif any(record.successor_name == machine.name for record in open_replacements(poll)):
+        way_out = commands.explain_remedy(poll)
+    else:
+        way_out = commands.override_remedy(poll, machine, commands.describe_override(machine.name))
+    return commands.repair_remedy(poll, machine), way_out
 
 
-def _manual_delete_remedy(poll: Poll, machine: Machine) -> Remedy:
-    """Return the last resort. Only a worker gets a command, because the manual has etcd checked before any other."""
-    condition = f"if the check cannot pass without {machine.name}, and its data exists elsewhere"
-    text = f"{condition}, delete it as in docs/repair.md#delete-a-machine-by-hand"
-    command = commands.delete_machine(poll, machine.name) if machine.scope is Scope.WORKERS else ""
-    return Remedy(text, command, commands.removal_risk(machine))
+def _named_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
+    """Return the remedies for a named machine that is not broken, and that a failing check holds."""
+    if is_down(machine, poll) or _is_only_suspect(poll, machine):
+        return (word_remedy(poll, machine),)
+    remedies = [commands.explain_remedy(poll)]
+    for record in _other_rebuilds(poll, machine):
+        text = f"if only {machine.name} makes the check fail, {commands.describe_closing(record)}"
+        remedies.append(Remedy(text, commands.close_replacement(poll, record), Risk.DATA))
+    return tuple(remedies)
 
 
 def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[str]:
@@ -212,14 +256,10 @@ def reasons_not_to_skip(poll: Poll, check: Check, broken: Machine) -> Iterator[s
 
     Suppose that Ceph passes until w-1 dies at 10:00, and fails from then on. Replacing w-1 is the cure, so the check
     may be skipped. If Ceph has been failing since 09:00, something else is wrong, and wiping w-1 could lose data.
-
-    A run with `--replace` starts after the failure. The user's word that the data exists elsewhere stands in for what
-    that run could not see.
     """
     if not check.skip_for_repair:
         yield "the check does not set skipForRepair"
-    if not is_vouched_for(poll, broken):
-        yield from _doubts_about_the_cause(poll, check, broken)
+    yield from _doubts_about_the_cause(poll, check, broken)
     yield from describe_other_outages(poll, broken)
 
 
@@ -271,11 +311,11 @@ def describe_other_outages(poll: Poll, excluded: Machine) -> Iterator[str]:
 
 
 def record_check_passes(poll: Poll) -> RunState:
-    """Record the latest period in which each check with `skipForRepair` passed without interruption."""
+    """Record the latest period in which a check passed without interruption, if a rule may ask for it."""
     clock_offset = poll.snapshot.server_clock_offset
     periods = dict(poll.run_state.check_passing_periods)
     for check, reading in poll.snapshot.check_readings.items():
-        if check.skip_for_repair and reading.last_passing_period:
+        if (check.skip_for_repair or poll.parameters.kind is RunKind.REPLACE) and reading.last_passing_period:
             first_pass, last_pass = reading.last_passing_period
             periods[check.key] = (first_pass + clock_offset, last_pass + clock_offset)
     return replace(poll.run_state, check_passing_periods=periods)

@@ -17,7 +17,12 @@ from guards.core.gate.conditions.successors import successor_holds
 from guards.core.gate.conditions.unfilled_replicas import unfilled_replica_holds
 from guards.core.gate.conditions.windows import window_holds
 from guards.core.gate.holds.authority import operator_stop_holds, out_of_scope_holds, unknown_health_holds
-from guards.core.gate.holds.budget import availability_loss_holds, budget_holds, one_machine_per_pool_holds
+from guards.core.gate.holds.budget import (
+    availability_loss_holds,
+    budget_holds,
+    one_machine_per_pool_holds,
+    reboot_holds,
+)
 from guards.core.gate.holds.health_checks import behind_health_check_holds, health_check_turn_holds
 from guards.core.gate.holds.order import rollout_order_holds, template_change_holds
 from guards.core.gate.holds.quorum import quorum_holds
@@ -82,6 +87,7 @@ FIRST: tuple[Hold, ...] = (
     _under_maintenance,
     behind_health_check_holds,
     _repair_run_holds,
+    reboot_holds,
     quorum_holds,
     availability_loss_holds,
 )

@@ -8,6 +8,7 @@ Each hold gets a `PermitRequest` for one removal from one pool, and yields its o
   of them with `budgetScope: cluster`.
 - `one_machine_per_pool_holds` looks inside the pool. Even with a budget of 2, two healthy workers of a pool go in turn.
 - `availability_loss_holds` covers a removal that should need no budget, such as that of a surplus machine.
+- `reboot_holds` is the only one that the state of the machine of `--replace` itself can cause, and only for a while.
 
 A machine is *stable* once it has been available for long enough to be relied on.
 """
@@ -18,7 +19,7 @@ from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
-from guards.core.gate.machines.health import is_down, is_stable, unstable_uids
+from guards.core.gate.machines.health import is_down, is_named, is_stable, unstable_uids, was_named_when_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
@@ -29,6 +30,7 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.core.wording.wiping import marking_remedy
 from guards.parameters import SCOPES, BudgetScope, Scope
+from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, new_run_remedy
 
 
@@ -99,6 +101,7 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     may_be_down: set[str] = set()
     if removal.takes_only_unavailable:
         may_be_down = {machine.name for machine in (*removal.machines, *queued_repairs(poll, pool))}
+    may_be_down |= {each.name for each in removal.machines if is_named(each, poll) and not is_stable(each, poll)}
     must_be_up = [machine for machine in machines if machine.name not in may_be_down]
 
     is_deleting = any(machine.deleting_since is not None for machine in machines)
@@ -114,6 +117,23 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     # Even if every permit is used, only one machine may be down, or as many as are already waiting for a repair.
     if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(may_be_down)):
         yield Finding("budget", "an earlier permit of this pool may still be used")
+
+
+def reboot_holds(request: PermitRequest) -> Iterator[Finding]:
+    """Keep the named machine while it is unavailable, but counts neither as broken nor as degraded."""
+    poll = request.poll
+    for machine in request.removal.machines:
+        is_up = is_ready(machine) and not machine.unmet_condition_messages
+        if is_up or not is_named(machine, poll) or request.removal.takes_only_unavailable:
+            continue
+        repair_after = f"it has been down for {format_duration(poll.parameters.repair_after)}"
+        if not is_down(machine, poll):
+            text = "it has only just failed"
+        elif was_named_when_down(machine, poll):
+            text = f"it goes once the other Nodes have fresh heartbeats, or {repair_after}"
+        else:
+            text = f"it failed after the command had asked, so it goes once {repair_after}"
+        yield Finding("repair-after", f"{machine.name} may still come back: {text}")
 
 
 def availability_loss_holds(request: PermitRequest) -> Iterator[Finding]:

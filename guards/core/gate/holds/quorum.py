@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import find_other_member_permit
 from guards.core.gate.machines.etcd_evidence import are_peers_running, objections_of_members, runs_talos
-from guards.core.gate.machines.health import is_stable
+from guards.core.gate.machines.health import is_named, is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
 from guards.core.wording.phrases import join_machine_names, join_truncated
@@ -26,8 +26,9 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
     if unstable:
         yield Finding("quorum", f"waiting for {join_machine_names(unstable)}")
 
-    # A machine that its update has broken never settles, and must be able to go.
-    if is_in_update(target, poll) and not removal.takes_only_unavailable:
+    # A machine that its update has broken never settles, and must be able to go. For the named one, see `reboot_holds`.
+    is_target_awaited = not (removal.takes_only_unavailable or is_named(target, poll))
+    if is_in_update(target, poll) and is_target_awaited:
         yield Finding("quorum", f"waiting for the in-place update of {target.name} to finish and settle")
     if len(machines) < pool.replicas:
         yield Finding("quorum", f"waiting for a replacement ({len(machines)} of {pool.replicas} machines exist)")
@@ -45,7 +46,7 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
     etcd_can_spare_it = is_expendable and may_be_the_cause
     if not target.node_name and not etcd_can_spare_it:
         yield Finding("quorum", f"{target.name} has no Node")
-    if not is_ready(target) and not removal.takes_only_unavailable:
+    if not is_ready(target) and is_target_awaited:
         yield Finding("quorum", f"waiting for {target.name} to come back, or to count as broken")
 
     # A target that is down is itself a reason for the provider's complaints, so they count only if it is Ready.
@@ -72,4 +73,4 @@ def _needs_answers(request: PermitRequest) -> bool:
         return True
     can_ask = poll.snapshot.etcd_answers is not None and not poll.snapshot.talos_access_problem
     is_remediated = target.is_remediation_due and bool(target.outdated_reasons)
-    return can_ask and (is_remediated or target.name == poll.parameters.replace_machine)
+    return can_ask and (is_remediated or is_named(target, poll))

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from guards.core.evidence import EtcdView, TalosAnswer, TalosAnswers
+from guards.core.gate.machines.health import is_named
 from guards.core.gate.machines.quorum import find_member, find_quorum_risks, quorum_size
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
@@ -53,14 +54,10 @@ def objections_of_members(poll: Poll, target: Machine) -> Iterator[Finding]:
         yield Finding("quorum", poll.snapshot.talos_access_problem or "waiting for etcd's members to answer")
         return
     risks = find_quorum_risks(
-        target, _peers(poll, target), answers.etcd, answers.machines, may_be_joining=_is_named(poll, target)
+        target, _peers(poll, target), answers.etcd, answers.machines, may_be_joining=is_named(target, poll)
     )
     for risk in sorted(risks, key=lambda risk: risk.rule != "Q-silent"):  # a silent member explains the other risks
         yield Finding("quorum", risk.text)
-
-
-def _is_named(poll: Poll, target: Machine) -> bool:
-    return target.name == poll.parameters.replace_machine
 
 
 def are_peers_running(poll: Poll, target: Machine) -> bool:

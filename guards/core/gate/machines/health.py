@@ -2,11 +2,13 @@
 
 A machine is "stable" once it has been available for a few seconds, and "down" once it has been unavailable for half a
 minute. A machine that is down is "broken" if its Node has failed for longer than a reboot takes (`repairAfter`), and
-"degraded" if its Node may still be running workloads.
+"degraded" if its Node may still be running workloads. A person who names a machine that is down spares it that wait.
 """
 
 from datetime import datetime, timedelta
 
+from guards.core.gate.machines.consent import asked_at
+from guards.core.heartbeats import HeartbeatStatus
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import (
     UPDATE_SETTLE_TIME,
@@ -53,23 +55,57 @@ def unstable_uids(poll: Poll) -> frozenset[str]:
     return frozenset(machine.uid for machine in unstable_machines(poll))
 
 
+def is_named(machine: Machine, poll: Poll) -> bool:
+    """Return whether `--replace` names the machine."""
+    return machine.name == poll.parameters.replace_machine
+
+
 def is_down(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine has been unavailable for DOWN_AFTER, and not because of an in-place update."""
-    if is_state_unknown(machine) or machine.in_place_update_message:
+    """Return whether the machine has been unavailable for DOWN_AFTER.
+
+    An in-place update excuses that, except in the named machine, whose update may never end.
+    """
+    if is_state_unknown(machine):
         return False
     update_ended_at = update_end_time(machine)
-    if update_ended_at and timestamp_age(update_ended_at, poll) < UPDATE_SETTLE_TIME:
+    may_reboot = update_ended_at is not None and timestamp_age(update_ended_at, poll) < UPDATE_SETTLE_TIME
+    if (machine.in_place_update_message or may_reboot) and not is_named(machine, poll):
         return False
     is_unavailable = not is_ready(machine) or bool(machine.unmet_condition_messages)
     return is_unavailable and ready_condition_age(machine, poll) >= DOWN_AFTER
 
 
 def is_broken(machine: Machine, poll: Poll) -> bool:
-    """Return whether the machine's Node has not been Ready for `repairAfter`, or for a health check's own timeout."""
+    """Return whether the machine's Node has not been Ready for `repairAfter`, or is given up before that."""
     if not is_down(machine, poll):
         return False
     downtime = _node_downtime(machine, poll)
-    return downtime >= poll.parameters.repair_after or (bool(downtime) and is_due(machine))
+    return downtime >= poll.parameters.repair_after or (bool(downtime) and needs_no_wait(machine, poll))
+
+
+def needs_no_wait(machine: Machine, poll: Poll) -> bool:
+    """Return whether a MachineHealthCheck or a person has found the machine down, and does not expect it back.
+
+    A person's verdict counts only while the other Nodes' heartbeats rule out an outage that is not the machine's own.
+    """
+    return is_due(machine) or (was_named_when_down(machine, poll) and _have_others_heartbeats(machine, poll))
+
+
+def was_named_when_down(machine: Machine, poll: Poll) -> bool:
+    """Return whether `--replace` names the machine, and it has been down ever since that command asked."""
+    if not (is_named(machine, poll) and is_down(machine, poll)):
+        return False
+    named_at = asked_at(poll)
+    changes = [machine.ready_since or machine.created_at, machine.node_ready_since]
+    return named_at is None or all(changed_at <= named_at for changed_at in changes if changed_at)
+
+
+def _have_others_heartbeats(machine: Machine, poll: Poll) -> bool:
+    heartbeats = poll.snapshot.heartbeats
+    if heartbeats is None or heartbeats.error or heartbeats.is_outdated(poll.now):
+        return False
+    others = [other for other in poll.snapshot.machines if other.uid != machine.uid and not other.deleting_since]
+    return {heartbeats.status_of(other.node_name) for other in others if other.node_name} == {HeartbeatStatus.FRESH}
 
 
 def is_due(machine: Machine) -> bool:
@@ -98,7 +134,8 @@ def is_degraded(machine: Machine, poll: Poll) -> bool:
     if machine.node_name:
         return is_ready(machine) or machine.node_ready_status is Ready.TRUE
     # Cluster API has found no Node, but one may be running all the same.
-    return ready_condition_age(machine, poll) >= poll.parameters.repair_after
+    is_given_up = is_named(machine, poll) and needs_no_wait(machine, poll)
+    return is_given_up or ready_condition_age(machine, poll) >= poll.parameters.repair_after
 
 
 def never_had_a_node(machine: Machine) -> bool:

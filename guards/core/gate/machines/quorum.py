@@ -7,7 +7,7 @@ False. If any fact is unknown, the reboot or delete counts as unsafe.
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from itertools import combinations
 from urllib.parse import urlsplit
@@ -48,6 +48,8 @@ def find_quorum_risks(
     if not peers:
         return [Finding("Q-others", f"etcd: {target.name} is the only control-plane machine")]
     own_member = find_member(target, peers, etcd, answers) if may_be_joining else None
+    if own_member:
+        target = _with_name_of(target, own_member, answers)
     if problems := list(_peer_problems(peers, etcd, [own_member] if own_member else [])):
         return problems
 
@@ -80,7 +82,16 @@ def find_member(
     views = [view for peer in peers if isinstance(view := etcd.get(peer.uid), EtcdView)]
     peer_ids = {view.member_id for view in views}
     unclaimed = [member for view in views for member in view.members if member.id not in peer_ids]
+    if unclaimed:
+        target = _with_name_of(target, unclaimed[0], answers)
     return (_certain_members(target, peers, etcd, answers, excused=unclaimed) or {}).get(target.uid)
+
+
+def _with_name_of(target: Machine, member: EtcdMemberInfo, answers: AnswersByUid) -> Machine:
+    """Give a machine that has no name yet that of the member, so that the peer URL alone decides whether they match."""
+    if _identify(target, answers.get(target.uid)).hostnames:
+        return target
+    return replace(target, hostnames=(member.hostname,))
 
 
 def _certain_members(
@@ -125,8 +136,8 @@ def _member_problems(subject: str, view: EtcdView, excused: Sequence[EtcdMemberI
     for member in view.members:
         is_joining = member.is_learner or not member.hostname  # a member has no name until it has started
         if is_joining and member not in excused:
-            name = member.hostname or hex(member.id)
-            yield Finding("Q-learner", f"{subject}: member {name} is not a voting member yet")
+            state = f"{member.hostname} is a learner" if member.hostname else f"{member.id:#x} has not started"
+            yield Finding("Q-learner", f"{subject}: member {state}")
 
     member_ids = {member.id for member in view.members}
     if view.is_learner or view.member_id not in member_ids:
