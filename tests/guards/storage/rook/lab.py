@@ -105,10 +105,10 @@ class Lab:
         assert ended.ok, ended.text
         return ended.text
 
-    def after(self, node: str, successor: str, prepared: str, attempts: int = 20) -> Ended:
+    def after(self, node: str, successor: str, prepared: str, attempts: int = 20, **values: str) -> Ended:
         gone = {GONE_AT_INPUT: (self.admin.now() - timedelta(seconds=5)).isoformat()}
         machines = {"machine": f"machine-{node}", "node": node, "successor": "new", "successor_node": successor}
-        return self.step(Phase.AFTER_MACHINE, attempts, prepared=prepared, **machines, **gone)
+        return self.step(Phase.AFTER_MACHINE, attempts, prepared=prepared, **machines, **gone, **values)
 
     def purge(self, node: str, successor: str, prepared: str) -> None:
         """Run the step after a machine until it has purged everything, and waits only for new OSDs."""
@@ -190,8 +190,13 @@ class Lab:
             self.ceph.signal(f"osd.{number}")
             self._replicas(f"rook-ceph-osd-{number}", 0)
 
-    def start(self, node: str) -> None:
-        for number in self.numbers(node):
+    def fail_disk(self, number: int) -> None:
+        self.ceph.signal(f"osd.{number}")
+        self._replicas(f"rook-ceph-osd-{number}", 0)
+        self.ceph.wipe(number)
+
+    def start(self, node: str, *numbers: int) -> None:
+        for number in numbers or self.numbers(node):
             self.ceph.start_osd(number, host(node))
             self._replicas(f"rook-ceph-osd-{number}", 1)
 

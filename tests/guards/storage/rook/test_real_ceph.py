@@ -9,7 +9,7 @@ import pytest
 
 from ci.ceph.cluster import ROOT
 from guards.kube.errors import Forbidden
-from guards.shared.argo.hooks import Phase
+from guards.shared.argo.hooks import DATA_ELSEWHERE_INPUT, Phase
 from guards.shared.storage import Disks
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from guards.storage.rook.copies import copies
@@ -127,6 +127,28 @@ def test_dead_one_of_three_hosts_is_proven_purged_and_rebuilt(tmp_path: Path, is
         assert_nothing_is_left(lab, "a", numbers)
         lab.provision("d")
         assert lab.after("a", "d", prepared).ok
+        lab.settle()
+
+
+@pytest.mark.deep
+def test_failed_one_of_two_kept_disks_is_purged_only_with_the_word(tmp_path: Path) -> None:
+    with healthy_lab(tmp_path, Disks.KEPT, "aabc") as lab, lab.writing():
+        (failed, good), everything = lab.numbers("a"), lab.osds()
+        lab.fail_disk(failed)
+        wait_for("peering", lambda: any("undersized" in each for each in lab.states()))
+        prepared = lab.before("a")
+        lab.replace("a", "a", wipe=False)
+        lab.start("a", good)
+        assert "has not returned" in lab.after("a", "a", prepared, attempts=3).text
+        assert lab.osds().keys() == everything.keys()
+
+        word = {DATA_ELSEWHERE_INPUT: "true"}
+        wait_for("the purge", lambda: "1 of 2 OSDs" in lab.after("a", "a", prepared, 4, **word).text, 300, 1)
+        assert [everything[uuid]["osd"] for uuid in everything.keys() - lab.osds().keys()] == [failed]
+        lab.provision("a")
+        assert lab.after("a", "a", prepared, **word).ok
+        assert flagged(lab) == set()
+        lab.ceph(f"osd unset-group noout {host('a')}")  # Rook's own
         lab.settle()
 
 

@@ -47,7 +47,7 @@ def test_host_that_dies_with_its_disk_is_replaced_by_one_command(rook: Rook) -> 
     rook.hosts.changes += [(wipe, rename)]
     with rook.written_to() as objects:
         execute("docker", "kill", dead)
-        wait_for(f"{dead} is down", lambda: not holds(lab.machines()[dead], "Ready"))
+        wait_for(f"{dead} is down", lambda: not holds(lab.machines()[dead], "NodeReady"))
         finish(rook, [dead], f"capi-rollout submit --replace {dead} --yes --watch")
     assert len(original & rook.osds()) == 2
     assert objects["objects"] > 100
