@@ -32,9 +32,12 @@ class _PodTally:
     works: bool = False  # whether any of them does
     worst_pod: Pod | None = None  # one that is crashing, or else one that does not work
     usual_run: timedelta | None = None
+    is_broken_on_several_nodes: bool = False
 
     def add(self, other: _PodTally) -> None:
         self.works |= other.works
+        if other.worst_pod and self.worst_pod and other.worst_pod.node_name != self.worst_pod.node_name:
+            self.is_broken_on_several_nodes = True
         if other.worst_pod and not (self.worst_pod and self.worst_pod.is_crashing):
             self.worst_pod = other.worst_pod
         self.usual_run = min(filter(None, (self.usual_run, other.usual_run)), default=None)
@@ -69,6 +72,7 @@ def survey_cluster(reader: WorkloadReader, templates: TemplateWatch) -> Survey:
             idle_names.append(name)
             continue
         workload = BrokenWorkload(name, regression, controller.created_at, templates.was_updated(name))
+        workload = replace(workload, is_broken_elsewhere=tally is not None and tally.is_broken_on_several_nodes)
         broken.append(_with_its_node(reader, controller, workload))
         templates.note_broken(name, reader.now)
 

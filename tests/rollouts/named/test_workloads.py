@@ -2,8 +2,9 @@
 
 import pytest
 
+from guards.core.gate.conditions import faults
 from tests.rollouts.workloads.stacks import HOUR, MINUTE, Stack
-from tests.rollouts.workloads.test_faults import held_after
+from tests.rollouts.workloads.test_faults import add_app, held_after
 from tests.support.rollouts.replacing import replace_machine
 
 pytestmark = pytest.mark.thorough
@@ -48,3 +49,47 @@ def test_fault_holds_the_successor_of_the_last_old_worker(is_pod_lost: bool) -> 
     replace_machine(lab, "w-2", 10 * MINUTE)
     lab.rerun(10 * MINUTE)
     assert lab.removed == ["w-1", "w-2"]
+
+
+def held_by_crashes(*node_names: str) -> Stack:
+    """Return a cluster whose rollout was stopped, because an application crashes on these Nodes since w-1 has left."""
+    lab = Stack("w", workers={"w": 2, "x": 2})
+    app = add_app(lab, replicas=2)
+    lab.on_removal("w-1", lambda: app.crash(where=lambda pod: pod.host.name in node_names))
+    lab.run(until=lambda: "w-1" in lab.removed)
+    lab.rerun(4 * MINUTE)
+    lab.stop_run()
+    assert (lab.removed, {pod.host.name for pod in app.pods}) == (["w-1"], {"x-1", "x-2"})
+    return lab
+
+
+def test_workload_that_is_broken_only_on_the_named_machine_does_not_hold_it() -> None:
+    lab = held_by_crashes("x-2")
+    run = replace_machine(lab, "x-2", HOUR)
+    assert (run.exit, lab.removed) == (0, ["w-1", "x-2"]), run.sentence
+
+
+@pytest.mark.parametrize(("node_names", "name"), [(["x-2"], "x-1"), (["x-1", "x-2"], "x-1"), (["x-1", "x-2"], "x-2")])
+def test_workload_that_is_broken_on_another_machine_holds_the_named_one(node_names: list[str], name: str) -> None:
+    lab = held_by_crashes(*node_names)
+    run = replace_machine(lab, name, 5 * MINUTE)
+    assert (lab.removed, bool(run.logged("workload"))) == (["w-1"], True)
+
+
+def test_second_check_alone_keeps_a_machine_beside_the_faulty_one(monkeypatch) -> None:
+    lab = held_by_crashes("x-2")
+    monkeypatch.setattr(faults, "is_named_node", lambda *_: True)
+    run = replace_machine(lab, "x-1", 5 * MINUTE)
+    assert (run.exit, lab.removed) == (1, ["w-1"])
+
+
+def test_successor_that_waits_for_a_pod_on_the_named_machine_does_not_hold_it() -> None:
+    lab = Stack("w")
+    app = lab.apps.add("StatefulSet", "db", replicas=3)
+    lab.on_removal("w-1", lambda: app.crash(where=lambda pod: pod.host.name == "w-3"))
+    lab.run(until=lambda: "w-1" in lab.removed)
+    lab.rerun(4 * MINUTE)
+    lab.stop_run()
+    assert (lab.removed, len(lab.records)) == (["w-1"], 1)
+    run = replace_machine(lab, "w-3", HOUR)
+    assert (run.exit, lab.removed) == (0, ["w-1", "w-3"]), run.sentence

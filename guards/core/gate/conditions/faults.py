@@ -3,8 +3,8 @@
 A successor that is still starting is none.
 
 While a fault lasts, no healthy machine goes that the rollout has not replaced yet, and no automatic run replaces a
-healthy machine at all. Repairs, retries and a failing successor itself are exempt. A person's run may replace the
-rollout's own machines again, until something further breaks.
+healthy machine at all. Repairs, retries and a failing successor itself are exempt, and so is the machine of `--replace`
+if the fault is only there. A person's run may replace the rollout's own machines again, until something further breaks.
 
 Nothing here asks whether a commit is a revert. The cluster cannot show that, because Cluster API deletes empty
 MachineSets and keeps no earlier spec of a control plane. The person who starts the run knows.
@@ -16,6 +16,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.node_tests import takes_only_failing_nodes
+from guards.core.gate.machines.health import is_named
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.gate.replacements.baselines import (
@@ -124,7 +125,14 @@ def is_held_by_owed_workloads(poll: Poll, pool: Pool, removal: Removal) -> bool:
         return False
     if takes_only_failing_nodes(poll, pool, removal):
         return False
+    if (baseline := renewed_baseline(poll)) and is_named_node(poll, removal, baseline.faulty_node_name):
+        return False
     return not goes_again(poll, pool, removal) or bool(further_owed_names(poll))
+
+
+def is_named_node(poll: Poll, removal: Removal, node_name: str) -> bool:
+    """Return whether the removal is that of `--replace`, and takes the machine of this Node."""
+    return bool(node_name) and any(is_named(each, poll) and each.node_name == node_name for each in removal.machines)
 
 
 def further_owed_names(poll: Poll) -> list[str]:
