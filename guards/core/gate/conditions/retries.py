@@ -1,4 +1,4 @@
-"""The holds of a retry, in which an operator names a failed successor to be replaced again (`submit --machine NAME`).
+"""The holds of a retry, in which an operator has a failed successor replaced again, and vouches for its data.
 
 The successor may be the reason why a health check fails, so a retry does not wait for that check. In return, every
 other machine must be available, and no other removal may be under way.

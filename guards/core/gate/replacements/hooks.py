@@ -16,7 +16,7 @@ started or ended since the hook was called.
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TypeGuard
 
-from guards.core.gate.machines.removals import is_retried
+from guards.core.gate.machines.removals import is_retried, is_successor_to_go
 from guards.core.gate.machines.roster import is_node_in_service, update_marker
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_failing_check
 from guards.core.model import Machine
@@ -92,16 +92,24 @@ def after_hook_waits(poll: Poll, record: Replacement) -> Iterator[Wait]:
 
 
 def are_after_hooks_due(poll: Poll, record: Replacement) -> bool:
-    """Return whether a replacement's `afterMachine` hooks may start: the old Machine is gone, the new Node back.
-
-    A retry defers them to the next successor.
-    """
-    if not record.departures_awaiting_hooks or record.gone_at is None or is_retried(poll, record):
+    """Return whether a replacement's `afterMachine` hooks may start: the old Machine is gone, the new Node back."""
+    if not record.departures_awaiting_hooks or record.gone_at is None or defers_after_hooks(poll, record):
         return False
     successor = find_successor(poll, record)
     if successor is None:
         return record.is_scale_down  # a scale-down has no new Node to wait for
     return is_node_in_service(successor, poll)
+
+
+def defers_after_hooks(poll: Poll, record: Replacement) -> bool:
+    """Return whether the record's `afterMachine` hooks wait for another successor, because this one is to go.
+
+    A user's hook may be all that guards the data, so it waits only in a retry. A `storage` entry has other guards.
+    """
+    if not is_successor_to_go(poll, record):
+        return False
+    storage_steps = {entry.name for entry in poll.parameters.storage}
+    return is_retried(poll, record) or storage_steps >= {*configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE)}
 
 
 def has_finished_after_hooks(poll: Poll, record: Replacement, machine_name: str) -> bool:
