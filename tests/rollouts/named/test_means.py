@@ -2,13 +2,17 @@
 
 import pytest
 
+from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from tests.rollouts.repair.outage import CLOSED_WINDOW, Outage, printed_by
 from tests.rollouts.replicated.scenario import NO_STORAGE
 from tests.rollouts.retry.stalled import GUARDS, correct, reverted, stalled
 from tests.support.hooks.argo import AFTER
 from tests.support.messages import says
+from tests.support.probes.served import TALOS, Probing
 from tests.support.rollouts.harness import NEW
+from tests.support.rollouts.lab import Lab
+from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
@@ -148,10 +152,11 @@ def test_second_bad_successor_keeps_all_pending_hooks():
 
 
 @GUARDS
-def test_machine_that_was_updated_in_place_is_updated_again_and_not_deleted_afterwards(guard):
-    world = reverted("cp", provider="talos-community", in_place=True, **guard)
-    assert replace(world, "cp-1").exit == 0
-    assert [(each.machines, each.in_place) for each in world.history.departures] == [(("cp-1",), True)] * 2
+def test_member_that_was_updated_in_place_is_updated_again_and_not_deleted_afterwards(guard):
+    world, name = reverted("cp", provider="talos-community", in_place=True, **guard), "cp-1"
+    run = replace(world, name)
+    assert (run.exit, says(run.sentence, name, "updated in place")) == (0, True)
+    assert [(each.machines, each.in_place) for each in world.history.departures] == [((name,), True)] * 2
 
 
 def test_two_successors_go_in_two_runs_although_the_check_needs_both():
@@ -238,3 +243,55 @@ def test_healthy_outdated_worker_keeps_its_spec_although_the_rollout_would_take_
     world.mark("a-2")
     assert replace(world, "a-2", word=False).exit == 0
     assert (world.removed, go_aheads(world), is_up_to_date(world, "a-3")) == (["a-2"], {"a-2"}, False)
+
+
+# Who has submitted the run
+
+
+def with_outdated_worker_down(kind=Lab):
+    lab = kind(workers={"w": 1})
+    lab.commit("w")
+    faults.not_ready(lab, "w-1")
+    lab.advance(200)
+    return lab
+
+
+@pytest.mark.parametrize("is_attended", [False, True])
+def test_outdated_worker_that_is_down_goes_by_a_permit_if_nobody_can_delete_it(is_attended):
+    lab = with_outdated_worker_down()
+    run = replace_machine(lab, "w-1") if is_attended else lab.run(replaceMachine="w-1")
+    successor = lab.machine("w-2")
+    assert (run.exit, lab.removed, successor.template == successor.pool.template) == (0, ["w-1"], not is_attended)
+
+
+def test_run_whose_command_was_interrupted_does_not_turn_to_a_permit():
+    lab = with_outdated_worker_down()
+    attend(lab, "w-1").interrupt()
+    lab.run(replaceMachine="w-1").refused("go-ahead")
+    assert lab.grants == []
+
+
+def test_run_without_a_command_prints_the_annotation_with_which_it_needs_none():
+    lab = Lab("w")
+    faults.cut_power(lab, "w-2")
+    lab.advance(200)
+    refused = lab.run(replaceMachine="w-2")
+    assert (lab.grants, f"w-2 {DELETE_MACHINE}=" in refused.sentence) == ([], True)
+    faults.annotate_machine(lab, "w-2", DELETE_MACHINE)
+    assert (lab.run(replaceMachine="w-2").exit, lab.removed) == (0, ["w-2"])
+
+
+@pytest.mark.parametrize(("missing", "removed"), [("w-1", ["w-1"]), ("w-2", [])])
+def test_preconditions_of_a_permit_concern_the_new_template(missing, removed):
+    lab = with_outdated_worker_down(Probing)
+    lab.delete_template(missing, TALOS)
+    run = lab.run(600, replaceMachine="w-1")
+    assert (lab.removed, bool(run.logged("missing-template"))) == (removed, not removed)
+
+
+def test_commit_before_the_permit_is_used_ends_the_run():
+    lab = with_outdated_worker_down()
+    lab.on_grant(lab.commit, "w")
+    lab.stall("w")
+    lab.run(replaceMachine="w-1", repairMachines="w-1").refused("replace")
+    assert lab.removed == []

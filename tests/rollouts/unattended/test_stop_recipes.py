@@ -61,6 +61,15 @@ def test_a_run_makes_way_only_for_a_persons_retry_of_its_outdated_successor(inst
     assert (site.active, site.removed) == (run, ["cp-1"])
 
 
+def test_a_run_makes_way_for_the_replacement_of_its_outdated_successor(install):
+    site = failing_on_the_first_successor(install)
+    run = site.active
+    site.push("cp")
+    site.submit(replaceMachine="cp-4", repairMachines="cp-4")
+    site.live(2 * PASS)
+    assert (run.exit, site.removed) == (3, ["cp-1", "cp-4"])
+
+
 def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(install):
     site = failing_on_the_first_successor(install)
     site.push("cp")

@@ -102,7 +102,8 @@ def _choose_means(poll: Poll) -> Means | None:
 def _wanted_removal(poll: Poll, means: Means) -> Removal | None:
     """Return the controller's next removal, if it takes one machine and could take the named one."""
     machine, pool = means.machine, means.pool
-    if is_departing(machine) or (means.has_successor and not machine.outdated_reasons):
+    is_to_stay = means.has_successor and not machine.outdated_reasons
+    if is_to_stay or is_departing(machine) or machine.in_place_update_message:
         return None
     if pool.scope is Scope.CONTROL_PLANE:
         return next(iter(predict_removals(poll, pool)), None)

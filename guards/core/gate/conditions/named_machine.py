@@ -78,7 +78,9 @@ def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
     if named_machine(poll) or started_replacement(poll):
         return
     if pin and pin.pool_key:
-        if poll.snapshot.find_machine(name) and not own_go_aheads(poll):
+        namesake = poll.snapshot.find_machine(name)
+        may_be_successor = own_go_aheads(poll) or (pin.uses_permit and poll.run_state.replaced_count)
+        if namesake and namesake.uid != pin.uid and not may_be_successor:
             yield _refusal(
                 f"{name} has a new UID, so it may be another machine", commands.inspect_machines_remedy(poll)
             )

@@ -41,7 +41,7 @@ def uses_permit(poll: Poll) -> bool:
 def is_updated_in_place(poll: Poll, machine: Machine) -> bool:
     """Return whether Cluster API has used the run's permit to update the machine, which is then its own successor."""
     updated_at = machine.update_changed_at
-    has_begun = updated_at is not None and updated_at >= poll.run_started_at and not machine.outdated_reasons
+    has_begun = bool(machine.in_place_update_message) or (updated_at is not None and updated_at > poll.run_started_at)
     return uses_permit(poll) and has_begun
 
 

@@ -6,12 +6,15 @@ from guards.core.gate.conditions.removal_checks import health_check_waits
 from guards.core.gate.conditions.retries import retry_holds
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import is_named_retry, is_retried
+from guards.core.gate.replacements.hooks import defers_after_hooks
 from guards.core.readings import CheckReading
 from guards.core.rounds import Round
 from guards.shared.argo.stages import Stage
 from guards.shared.check_specs import encode_checks
+from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
 from tests.support.gate.builders import check
 from tests.support.gate.polls import OLD, cases, make_poll, permit, pool_of, record, with_snapshot
+from tests.support.hooks.polls import AFTER, hooks
 
 RETRY = {"w": "old+marked old old", "records": [record("w", "w-1")], "repairMachines": "w-1"}
 
@@ -97,3 +100,19 @@ def test_retry_defers_no_check_that_has_passed_with_an_available_successor(state
     poll = make_poll(**RETRY | checked | {"w": f"{state} old old"})
     poll = with_snapshot(poll, check_readings={check(): CheckReading(poll.now, "0")})
     assert any(health_check_waits(poll, *next_removal(poll, "w"))) is is_held
+
+
+@pytest.mark.parametrize(
+    ("names", "change", "expected"),
+    **cases({
+        "a storage step": (["storage-rook"], {}, True),
+        "a user's hook too": (["storage-rook", "purge"], {}, False),
+        "a user's hook, with the word": (["purge"], {"repairMachines": "w-1"}, True),
+        "another machine is named": (["storage-rook"], {"replaceMachine": "w-2"}, False),
+        "two are down": (["purge"], {"repairMachines": "w-1", "w": "new+broken new+broken new"}, False),
+    }),
+)  # fmt: skip
+def test_hooks_of_a_named_successor_wait_for_the_next_one(names, change, expected):
+    storage = encode_storage([StorageEntry(StorageKind.ROOK, Disks.WIPED)])
+    state = {"replaceMachine": "w-1", "storage": storage, **hooks("workers/w", **{AFTER: names})} | change
+    assert defers_after_hooks(make_poll(**state), record("w", "w-1")) is expected
