@@ -54,7 +54,7 @@ class EtcdReader:
         return replace(snapshot, etcd_answers=self._answers, talos_access_problem=self._find_access_problem())
 
     def _is_involved(self, snapshot: Snapshot) -> bool:
-        """Return whether the machine to go is part of the control plane. A named one counts until it is replaced."""
+        """Return whether the machine to go is part of the control plane. A named one counts until the run ends."""
         members = snapshot.machines_in_scope(Scope.CONTROL_PLANE)
         if self.parameters.kind is not RunKind.REPLACE:
             return any(machine.is_remediation_due and not machine.deleting_since for machine in members)
@@ -63,7 +63,7 @@ class EtcdReader:
         for record in snapshot.gate.records.replacements if snapshot.gate else ():
             if record.scope is Scope.CONTROL_PLANE:
                 names |= {record.name, record.removed_machine_name}
-        return self.parameters.replace_machine in names
+        return self.parameters.replace_machine in names or bool(self._targets)
 
     def _find_access_problem(self) -> str:
         try:

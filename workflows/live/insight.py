@@ -13,7 +13,7 @@ failed run has these texts:
 A run *completes a revert* if it replaces a machine that still has the spec of a commit which has been reverted.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Any
@@ -119,6 +119,18 @@ class Insight(BaseModel):
             commands += remedy.commands
         runs = tuple(remedy.run for remedy in remedies if remedy.run)
         return {"commands": tuple(commands), "runs": runs, **fields, "remedies": remedies}
+
+    def without_remedies(self, is_dropped: Callable[[Remedy], bool]) -> Insight:
+        """Return the notice without these remedies. Its text then loses all advice, which numbers the commands."""
+        kept = tuple(remedy for remedy in self.remedies if not is_dropped(remedy))
+        if kept == self.remedies:
+            return self
+        dropped = {command for each in self.remedies for command in each.commands}
+        dropped -= {command for each in kept for command in each.commands}
+        commands = tuple(command for command in self.commands if command not in dropped)
+        runs = tuple(remedy.run for remedy in kept if remedy.run)
+        advice = {"remedies": kept, "commands": commands, "runs": runs, "what": self.cause or self.what}
+        return self.model_copy(update=advice)
 
     def without_run_commands(self) -> Insight:
         submits = {str(run) for run in self.runs}

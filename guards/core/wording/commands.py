@@ -21,6 +21,7 @@ from guards.shared.messages.remedies import (
     Step,
     inspection_remedy,
     multi_command_remedy,
+    new_run_remedy,
     safe_remedy,
 )
 from guards.shared.naming import (
@@ -182,10 +183,14 @@ def override_gate(poll: Poll, machine: Machine) -> str:
 def override_remedy(poll: Poll, machine: Machine, text: str) -> Remedy:
     """Return the remedy that overrides the gate for one machine. `text` must say which safeguards are skipped.
 
-    For a machine under maintenance, return the remedy that ends the maintenance instead.
+    For a machine under maintenance, return the remedy that ends the maintenance instead. An override does nothing
+    for a run with `--replace`, so that is started anew.
     """
     if machine.maintenance_annotations:
         return end_maintenance_remedy(poll, machine)
+    if poll.parameters.kind is RunKind.REPLACE:
+        text = f"once the cause is fixed, replace {poll.parameters.replace_machine} anew"
+        return new_run_remedy(submit_named_machines(poll), stop_step(poll), text=text, loss=Risk.DATA)
     if machine.scope is Scope.CONTROL_PLANE:
         text += " (etcd must have its quorum without that machine)"
     return Remedy(text, override_gate(poll, machine), removal_risk(machine))

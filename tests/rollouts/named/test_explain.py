@@ -52,18 +52,21 @@ def test_dead_machine_that_is_up_to_date_gets_replace_and_no_manual_delete(name)
     assert (replace_machine(lab, name).exit, lab.removed) == (0, [name])
 
 
-def test_talos_member_gets_replace_before_the_manual_delete_because_only_that_run_can_ask_etcd():
-    assert advised(with_dead("cp-2")) == ["submit --replace cp-2", "delete"]
+def test_talos_member_gets_replace_although_only_that_run_can_ask_etcd():
+    assert advised(with_dead("cp-2")) == ["submit --replace cp-2"]
 
 
 def test_possible_last_copy_is_advised_with_the_word_that_it_needs():
-    assert advised(with_dead("w-1", "w-2")) == [f"submit --replace {name} --machine {name}" for name in ("w-1", "w-2")]
+    assert advised(with_dead("w-1", "w-2")) == [
+        f"submit --replace {name} --data-exists-elsewhere" for name in ("w-1", "w-2")
+    ]
 
 
-def test_manual_delete_remains_for_what_replace_refuses():
+def test_pause_that_refuses_replace_is_lifted_instead_of_deleting_by_hand():
     lab = with_dead("w-2")
     faults.pause(lab, "MachineDeployment", "w")
-    assert advised(lab) == ["delete"]
+    assert advised(lab) == []
+    assert "capi-rollout release" in read(lab, "explain")
 
 
 def test_replace_is_not_advised_while_another_member_is_down():

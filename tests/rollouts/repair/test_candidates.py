@@ -13,8 +13,7 @@ def test_available_machines_stay_even_if_they_are_outdated_and_named(named):
     world = Outage({"a": 3})
     world.git.commit("cp", "a")
     world.fail("a-3")
-    command = " ".join(("capi-rollout submit --cluster homelab --repair", *(f"--machine {name}" for name in named)))
-    run = world.type(command)
+    run = world.repair(*named)
     assert set(world.removed) <= {"a-3"}
     assert named or (run.exit, world.removed) == (0, ["a-3"])
 
@@ -91,13 +90,12 @@ def test_repair_run_is_refused_with_two_control_plane_members_down(members):
     assert says(run.sentence, "cp-1", "cp-2") is True
 
 
-def test_member_that_its_provider_cannot_remove_gets_the_manual_steps():
+def test_member_that_its_provider_cannot_remove_gets_replace():
     world = Outage({"a": 2})
     world.git.commit("cp")
     world.fail("cp-1", fault=faults.cut_power)
     run = world.repair("cp-1", seconds=900)
     assert run.exit != 0
     assert world.removed == []
-    assert ("cp-1",) in [
-        each.machines for each in printed_by(run) if " delete machines.cluster.x-k8s.io " in each.command
-    ]
+    assert not any(" delete " in each.command for each in printed_by(run))
+    assert ("cp-1",) in [each.machines for each in printed_by(run)]

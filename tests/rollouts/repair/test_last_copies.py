@@ -375,7 +375,7 @@ def test_the_record_is_removed_when_no_machine_is_left_in_it(way):
 
 def test_explain_labels_every_run_that_would_remove_it_as_a_loss_of_data():
     runs = [each for each in one_of_two_is_replaced().remedies() if " submit " in each.text]
-    assert {(each.loss, "--machine a-2" in each.text) for each in runs} == {("data", True)}
+    assert {(each.loss, "--replace a-2 --data-exists-elsewhere" in each.text) for each in runs} == {("data", True)}
 
 
 def test_it_goes_once_it_is_named():
@@ -473,7 +473,7 @@ def test_status_shows_no_command_that_can_lose_data_without_its_condition():
     world.fail("a-1", "a-2", seconds=3600)
     screen = world.terminal.run("capi-rollout status --cluster homelab").text
     assert "capi-rollout explain" in screen
-    assert "--machine" not in screen
+    assert "--data-exists-elsewhere" not in screen
 
 
 def test_explain_advises_no_mark_that_would_get_the_repair_run_refused():
@@ -496,7 +496,7 @@ def test_explain_offers_to_scale_away_the_last_lost_host_as_soon_as_the_others_a
     world.mark("a-3")
     world.cluster.change_pool_spec("a", replicas=3)
     assert world.repair("a-3").exit == 0
-    assert any("--repair --machine a-4" in each.text for each in world.remedies())
+    assert any("--replace a-4 --data-exists-elsewhere" in each.text for each in world.remedies())
 
 
 def test_silent_worker_that_ties_with_available_ones_is_marked_before_it_is_scaled_away():

@@ -4,7 +4,7 @@ import pytest
 
 from guards.shared.storage import encode_storage
 from guards.simulator import faults
-from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair, printed_by
+from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, printed_by
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
 from tests.support.simulator import extra_faults
@@ -28,7 +28,7 @@ def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(bu
     assert run.exit == 3
     assert world.permitted == []
     assert says(run.sentence, *BOTH) is True
-    assert any(is_repair(each) and each.machines for each in printed_by(run))
+    assert any(each.gives_the_word for each in printed_by(run))
     world.repair("a-2")
     assert world.removed == ["a-2"]
 
@@ -39,8 +39,9 @@ def test_explain_offers_to_name_a_worker_after_safer_remedies_and_the_offer_work
     remedies = world.remedies()
     assert (remedies[0].names, {each.loss for each in remedies if each.names}) == ((), {"data"})
     naming = next(each for each in world.explained() if each.machines)
-    assert is_repair(naming)
-    assert (world.take(naming).exit, sorted(world.removed)) == (0, sorted(naming.machines))
+    assert naming.gives_the_word
+    world.take(naming)
+    assert world.removed == [*naming.machines]
 
 
 def test_broken_worker_of_another_pool_counts_too():

@@ -24,7 +24,7 @@ from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
 pytestmark = pytest.mark.thorough
 
-LETS_GO = r"(?:--machine|--pool|delete machines.cluster.x-k8s.io) ([\w-]+)"
+LETS_GO = r"(?:--replace|--machine|--pool|delete machines.cluster.x-k8s.io) ([\w-]+)"
 WAYS = {
     "mark": r"machines.cluster.x-k8s.io {} \S+/delete-machine=",
     "revert": "revert .+ to .+ in git",
@@ -72,17 +72,9 @@ def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guar
     history = world.history
     texts = [each.text for each in (*history.log, *history.notices, *world.remedies())]
     assert set(re.findall(LETS_GO, "\n".join(texts))) == {successor.name}
-    stays_stopped = (
-        not guard and way != "revert"
-    )  # the run that waited for the check was stopped, and a retry ends no stop
-    run = world.take(next(each for each in world.explained() if "--machine" in each.command))
-    assert world.removed[len(before)] == successor.name
-    if stays_stopped:
-        run.refused("stopped")
-        assert len(world.removed) == len(before) + 1
-        assert "closed: replacement" in run.log
-        run = world.run("--acknowledge")
-    run.succeeded()
+    world.take(next(each for each in world.explained() if "--replace" in each.command)).succeeded()
+    assert world.removed == [*before, successor.name]
+    world.run("--acknowledge").succeeded()
 
 
 def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
@@ -186,7 +178,7 @@ def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(options, checked, fl
 def test_no_run_that_is_offered_as_harmless_wipes_the_last_copy():
     world = second_failure()
     runs = [each for each in world.remedies() if " submit " in each.text]
-    assert {each.loss for each in runs if "--machine a-2" in each.text} == {"data"}
+    assert {each.loss for each in runs if "--replace a-2" in each.text} == {"data"}
     for remedy in (each for each in runs if each.loss != "data"):
         world.type(commands_in(remedy.text)[-1].command)
     assert world.permitted == ["a-1"]
@@ -208,7 +200,8 @@ def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw,
 
 @pytest.mark.parametrize("pool", ["a", "cp"])
 def test_explain_offers_the_retry_once_a_hook_has_failed(pool):
-    assert len(retries(stalled(pool, hooks=True))) == 1
+    spec, host = retries(stalled(pool, hooks=True))
+    assert ("if the spec of" in spec.text.lower(), "if the host of" in host.text.lower()) == (True, True)
 
 
 def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor():

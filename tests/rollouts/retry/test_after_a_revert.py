@@ -13,12 +13,12 @@ from workflows.status.ending import format_run_failure
 
 pytestmark = pytest.mark.thorough
 
-RETRY = Remedy("retry", "capi-rollout submit --machine a-3", purpose=Purpose.FINISH)
+RETRY = Remedy("retry", "capi-rollout submit --replace a-3 --data-exists-elsewhere", purpose=Purpose.FINISH)
 
 
 def assert_leads_with_a_warning(text, successor):
     first = next(printed.command for printed in commands_in(text) if " stop " not in printed.command)
-    assert first.endswith(f"--machine {successor}")
+    assert first.endswith(f"--replace {successor} --data-exists-elsewhere")
     assert "can lose data" in " ".join(text.partition(first)[0].split())
 
 
@@ -101,7 +101,7 @@ def test_revert_that_ends_a_soaking_run_needs_only_an_ordinary_run():
     world = Outage({"a": 2}, copies=2, soak=3000, rebuild=5)
     world.git.commit("a")
     world.on("removal", world.git.revert, "a", delay=400)
-    assert "--machine" not in world.run().sentence
+    assert "--replace" not in world.run().sentence
     assert_offered_but_not_first(world)
 
 
@@ -118,7 +118,7 @@ def test_failed_before_hook_of_the_retry_comes_before_another_retry():
     world.cluster.hook_succeeds = lambda call: call.phase != BEFORE
     run = world.run("-p repairMachines=a-3")
     run.refused("hook")
-    assert "--machine" not in commands_in(run.sentence)[0].command
+    assert "--replace" not in commands_in(run.sentence)[0].command
     assert_offered_but_not_first(world)
 
 

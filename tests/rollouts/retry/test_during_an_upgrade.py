@@ -5,7 +5,7 @@ import pytest
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, continue_after_the_stop, everything_printed, retries, reverted
+from tests.rollouts.retry.stalled import GUARDS, everything_printed, retries, reverted
 
 pytestmark = pytest.mark.thorough
 
@@ -19,9 +19,9 @@ def test_worker_is_retried_without_reverting_the_control_planes_version():
     (retry,) = retries(world)
     assert CREATES in retry.text
     assert "revert the control plane" not in retry.text
-    run = world.take(commands_in(retry.text)[-1])
+    world.take(commands_in(retry.text)[-1]).succeeded()
     assert world.removed == ["a-1", "a-3"]
-    continue_after_the_stop(world, run).succeeded()
+    world.run("--acknowledge").succeeded()
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
 
 

@@ -65,14 +65,14 @@ def scaled_down_with_a_budget_of_two(monkeypatch):
 def test_override_for_the_successor_that_would_take_a_healthy_machine_along(monkeypatch):
     world = scaled_down_with_a_budget_of_two(monkeypatch)
     printed = everything_printed(world, world.run("--acknowledge", seconds=4000))
-    assert "--machine a-6" in printed
+    assert "--replace a-6" in printed
     assert "gate open" not in printed
 
 
 def test_retry_postpones_a_scale_down_that_would_take_a_healthy_machine_along(monkeypatch):
     world = scaled_down_with_a_budget_of_two(monkeypatch)
     world.run("--acknowledge", seconds=300)
-    retry = next(each for each in world.explained() if "--machine a-6" in each.command)
+    retry = next(each for each in world.explained() if "--replace a-6" in each.command)
     assert "set replicas of MachineDeployment a to 3" in retry.remedy
     world.cluster.scale("a", 3)
     world.type(retry.command, seconds=600)

@@ -229,7 +229,7 @@ def test_a_machine_that_is_already_down_goes_only_if_it_is_named(install, lose, 
     assert "w-2 may hold the last copy" in settle(site).sentence
     assert not site.removed
 
-    follow(site, remedy_with(site, "--machine w-2"))
+    follow(site, remedy_with(site, "--replace w-2"))
     site.live(until=lambda: site.removed)
     assert site.removed[:1] == ["w-2"]
 
@@ -259,7 +259,7 @@ def test_after_a_move_no_health_check_deletes_a_worker_that_is_already_down(inst
     lose_both_records(site)
     site.live(HOUR)
     assert not site.removed
-    assert site.advised("--machine w-1")
+    assert site.advised("--replace w-1")
 
 
 def test_with_its_lease_the_same_machine_needs_no_name(install):

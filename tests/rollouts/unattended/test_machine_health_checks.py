@@ -341,7 +341,7 @@ def test_two_workers_that_died_together_both_stay_and_finish_by_the_printed_comm
     site.live(3 * HOUR)
     assert (site.removed, site.automatic_runs) == ([], [])
     for name in ("w-1", "w-2"):
-        command = f"--replace {name} --machine {name}"
+        command = f"--replace {name} --data-exists-elsewhere"
         assert site.advised(command)
         follow(site, remedy_with(site, command))
         assert settle(site).exit == 0

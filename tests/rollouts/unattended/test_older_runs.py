@@ -128,7 +128,7 @@ def test_a_queued_repair_takes_no_machine_and_advises_no_ordinary_run(install, a
     run.stop()
     site.live(PASS)
     queued.refused("stopped")
-    assert ("--repair" if "repair" in arguments else "--machine w-2") in advised_submit(queued)
+    assert ("--repair" if "repair" in arguments else "--replace w-2") in advised_submit(queued)
 
 
 def test_a_queued_run_of_a_users_workflow_ends_no_stop(install):

@@ -65,7 +65,7 @@ def test_retry_announces_only_itself(install, fix):
     site.live(120)
     site.push("cp") if fix == "correction" else site.push_revert("cp")
     site.live(PASS)
-    retry = remedy_with(site, "--machine cp-4")
+    retry = remedy_with(site, "--replace cp-4")
     site.phone.clear()
     follow(site, retry)
     settle(site)

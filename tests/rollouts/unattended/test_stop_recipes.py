@@ -39,7 +39,7 @@ def test_retry_of_a_control_plane_machine_finishes_the_rollout(install, fix):
     site.push("cp") if fix == "correction" else site.push_revert("cp")
     site.live(120)
     since = site.seconds
-    follow(site, remedy_with(site, "--machine cp-4"))
+    follow(site, remedy_with(site, "--replace cp-4"))
     assert settle(site).exit == 0
     assert site.removed == ["cp-1", "cp-4", *(["cp-2", "cp-3"] if fix == "correction" else [])]
     site.live(2 * PASS)
@@ -77,7 +77,7 @@ def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(instal
     since = site.seconds
     site.stop()
     site.live(120)
-    retry = remedy_with(site, "--machine cp-4")
+    retry = remedy_with(site, "--replace cp-4")
     assert "with the stopped change unless" in retry["text"]
     follow(site, retry)
     assert "[stopped]" in settle(site).sentence

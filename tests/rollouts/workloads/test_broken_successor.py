@@ -54,7 +54,7 @@ def test_ordinary_run_finishes_a_revert(pool, checked):
     lab.revert(pool)
     lab.advance(5)
     advice = lab.explain(lab.runs[0])
-    assert "--machine" not in re.search("capi-rollout submit .*", advice)[0], advice
+    assert "--replace" not in re.search("capi-rollout submit .*", advice)[0], advice
     lab.run().succeeded()
     assert lab.removed == [f"{pool}-1", f"{pool}-4"]
 

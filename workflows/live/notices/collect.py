@@ -6,6 +6,7 @@ sorts the result. Rule violations use the same text as a run's log.
 """
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.lease_state import find_unconfirmed_remediation
@@ -45,7 +46,7 @@ from workflows.live.notices.machines import (
     unhealthy_control_plane_notices,
 )
 from workflows.live.notices.quorum import notices_heeding_quorum
-from workflows.live.notices.repetitions import without_repetitions
+from workflows.live.notices.repetitions import repeats_failed_run, without_repetitions
 from workflows.live.notices.retries import unfinished_revert_notices
 from workflows.live.notices.run_limits import run_limit_notices
 from workflows.live.notices.runs import (
@@ -70,7 +71,9 @@ def collect_notices(situation: Situation) -> tuple[Insight, ...]:
             notices.append(notice)
             remedies += notice.remedies
 
-    notices = notices_heeding_quorum(situation, without_repetitions(situation, notices))
+    notices = without_repetitions(situation, notices)
+    notices = [notice.without_remedies(partial(repeats_failed_run, situation)) for notice in notices]
+    notices = notices_heeding_quorum(situation, notices)
     start = _predict_start(situation) if any(remedy.start for remedy in remedies) else Start.UNKNOWN
     return sort_by_severity(_with_start(situation, start, notice) for notice in notices)
 

@@ -8,7 +8,9 @@ from datetime import timedelta
 
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
+from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.outdated import is_outdated
+from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.requests.next_start import predict_health_check_run
@@ -16,7 +18,9 @@ from guards.core.rollout.tracking.completion import describe_machine_wait, pool_
 from guards.core.verdict import Finding
 from guards.core.wording.commands import inspect_machine_remedy, kubectl
 from guards.core.wording.diagnoses.deletions import deletion_findings
+from guards.core.wording.diagnoses.new_machines import may_come_up
 from guards.core.wording.phrases import names_with_verb
+from guards.core.wording.remedies.etcd_members import faulty_member_findings
 from guards.core.wording.remedies.held_workers import announce_deletion, held_worker_findings
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
@@ -97,8 +101,18 @@ def late_machine_notices(situation: Situation) -> Iterator[Insight]:
         for machine in situation.poll.snapshot.machines_in_pool(pool):
             typical_duration = typical_phase_duration(situation.pool_timings, machine)
             delay = classify_delay(machine, situation.poll, typical_duration)
+            if delay is Delay.NONE and _has_failed(situation, machine):
+                delay = Delay.SLOW
             if delay is not Delay.NONE and machine.name not in already_reported:
                 yield _delay_notice(situation, machine, delay, typical_duration)
+
+
+def _has_failed(situation: Situation, machine: Machine) -> bool:
+    """Return whether a machine that has worked has been down for longer than a reboot takes, and no run is active."""
+    poll = situation.poll
+    is_lasting = ready_condition_age(machine, poll) >= poll.parameters.repair_after
+    is_faulty = classify_loss(poll, machine) in (Loss.BROKEN, Loss.DEGRADED) and not machine.deleting_since
+    return is_lasting and is_faulty and not may_come_up(poll, machine) and not situation.active_run
 
 
 def _machines_with_other_notices(situation: Situation) -> set[str]:
@@ -116,10 +130,11 @@ def _machines_with_other_notices(situation: Situation) -> set[str]:
 
 
 def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_duration: timedelta | None) -> Insight:
-    """Return the warning for a slow or stalled machine. Only a stalled one gets remedies beyond inspecting it."""
+    """Return the warning for a slow or stalled machine. One that is merely slow gets only an inspection."""
     poll = situation.poll
     # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
-    was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN
+    has_failed = _has_failed(situation, machine)
+    was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN or has_failed
     if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
         summary = headline = f"{machine.name} is {Phase.NOT_READY}"
     else:
@@ -131,6 +146,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     stall_remedies: tuple[Remedy, ...] = ()
     if delay is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
+    if delay is Delay.STALLED or has_failed:
         stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
     inspection = inspect_machine_remedy(poll, machine)
@@ -157,6 +173,8 @@ def unhealthy_control_plane_notices(situation: Situation) -> Iterator[Insight]:
 
     There is no warning during a machine replacement, when that is normal.
     """
+    for finding in faulty_member_findings(situation.poll, active=bool(situation.active_run)):
+        yield notice_from_finding(Level.WARNING, finding)
     for pool in situation.poll.pools:
         machines = situation.poll.snapshot.machines_in_pool(pool)
         are_all_steady = all(machine_phase(machine) in STEADY_PHASES for machine in machines)

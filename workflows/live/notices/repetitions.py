@@ -1,9 +1,11 @@
-"""Report a stop once, although several sources of notices see a consequence of it."""
+"""Report a stop once, although several sources of notices see it, and never advise a run that has just failed."""
 
 from collections.abc import Sequence
 
 from guards.core.undone import describe_unfinished_replacement
+from guards.shared.messages.remedies import Purpose, Remedy
 from workflows.live.insight import Insight
+from workflows.live.last_failure import last_failure
 from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 
@@ -19,6 +21,24 @@ def without_repetitions(situation: Situation, notices: Sequence[Insight]) -> lis
     if (run := situation.run) and run.result and run.result.is_stop:
         shortened_stop = shortened_stop.model_copy(update={"ended_run": run.name})
     return [shortened_stop if notice is stop else notice for notice in kept]
+
+
+def repeats_failed_run(situation: Situation, remedy: Remedy) -> bool:
+    """Return whether the remedy only repeats a repair or a `--replace` that a rule has ended, with no machine changed.
+
+    The commands see less than a run does, such as no check, so they would advise it again. That run's own advice stays.
+    """
+    advised, run = remedy.run, situation.run
+    if advised is None or advised.kind.rolls_out or remedy.first or remedy.purpose is Purpose.RERUN:
+        return False
+    failure = last_failure(situation)
+    if failure is None or run is None or run.name != failure.run_name or not failure.is_repair_run:
+        return False
+    if not failure.refusals or failure.was_stopped or failure.predates_machine_change(situation.poll):
+        return False
+    adds_word = advised.data_exists_elsewhere and not run.parameters.get("repairMachines")
+    is_same = advised.replaced_machine == run.named_machine and not adds_word
+    return is_same and remedy not in failure.applicable_remedies(situation.poll)
 
 
 def _without_reported_replacements(situation: Situation, stop: Insight, notices: Sequence[Insight]) -> Insight:

@@ -12,18 +12,23 @@ from dataclasses import replace
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
+from guards.core.gate.conditions.removal_checks import describe_other_outages
 from guards.core.gate.preconditions.unmet import pools_to_replace
+from guards.core.gate.replacements.records import open_replacements
 from guards.core.outcomes import PreconditionOutcome, Status
+from guards.core.poll import is_available
 from guards.core.verdict import Finding
+from guards.core.wording.remedies.replace_runs import replace_remedies
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
-from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
+from guards.shared.messages.remedies import Remedy, in_workload_cluster, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.preconditions import Probe
 from guards.shared.storage import StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.copies import ReplicaShortage, copies_of
+from guards.storage.copies import ReplicaShortage, StorageReport, copies_of
 from workflows.live.insight import Insight, Level, notice_from_finding
+from workflows.live.notices.repetitions import repeats_failed_run
 from workflows.live.situation import Situation
 
 _MAX_LISTED_SHORTAGES = 5  # for one storage system
@@ -40,23 +45,37 @@ def missing_copy_notices(cluster: ManagementCluster, situation: Situation) -> It
     for entry in situation.poll.parameters.storage:
         try:
             with workload.session(KUBECONFIGS_SECRET, CHECK_TIMEOUT_SECONDS) as client:
-                missing = copies_of(entry, client).replica_shortages
+                report = copies_of(entry, client)
         except (KubeError, OSError, UnusableCredential, ValueError) as error:
             message = f"Whether {entry.name} has all its copies is unknown: {printable(str(error), MAX_OUTCOME_LENGTH)}"
             yield Insight(level=Level.INFO, what=message, details=(message,))
             continue
-        if missing:
-            yield _shortage_warning(entry, missing)
+        if report.replica_shortages:
+            yield _shortage_warning(entry, report.replica_shortages, _ways_to_replace(situation, report))
 
 
-def _shortage_warning(entry: StorageEntry, missing: tuple[ReplicaShortage, ...]) -> Insight:
+def _ways_to_replace(situation: Situation, report: StorageReport) -> list[Remedy]:
+    """Return how to replace the Ready machine whose copies have failed, if that is a single one and all else is up."""
+    poll = situation.poll
+    suspects = [machine for machine in poll.snapshot.machines if machine.node_name in report.failed_node_names]
+    if len(suspects) != 1 or not poll.parameters.enforce or any(describe_other_outages(poll, suspects[0])):
+        return []
+    (machine,) = suspects
+    if not is_available(machine) or open_replacements(poll):
+        return []  # other notices cover it
+    cause = f"a disk of {machine.name} has failed"
+    remedies = replace_remedies(poll, machine, cause, active=bool(situation.active_run))
+    return [remedy for remedy in remedies if not repeats_failed_run(situation, remedy)]
+
+
+def _shortage_warning(entry: StorageEntry, missing: tuple[ReplicaShortage, ...], replacements: list[Remedy]) -> Insight:
     details = [shortage.text for shortage in missing[:_MAX_LISTED_SHORTAGES]]
     if len(missing) > _MAX_LISTED_SHORTAGES:
         details.append(f"{len(missing) - _MAX_LISTED_SHORTAGES} more objects of {entry.name} lack copies")
     return Insight(
         level=Level.WARNING,
         what=f"Fewer copies are alive than configured: {missing[0].text}",
-        remedies=(in_workload_cluster(missing[0].remedy),),
+        remedies=(in_workload_cluster(missing[0].remedy), *replacements),
         avoid=("Do not remove or reboot another machine with data until the copies are back.",),
         details=tuple(details),
     )

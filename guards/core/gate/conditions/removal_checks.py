@@ -226,14 +226,11 @@ def _wait_unless_skippable(poll: Poll, check: Check, wait: Wait, machines: Colle
 def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
     """Return the remedies for a broken machine that a failing check holds.
 
-    A successor needs no override, because it can be retried. Notifications and `explain` say how.
+    A successor may need another spec first. Notifications and `explain` say how.
     """
-    if is_named(machine, poll):
-        way_out = word_remedy(poll, machine)
-    elif any(record.successor_name == machine.name for record in open_replacements(poll)):
-        way_out = commands.explain_remedy(poll)
-    else:
-        way_out = commands.override_remedy(poll, machine, commands.describe_override(machine.name))
+    is_successor = any(record.successor_name == machine.name for record in open_replacements(poll))
+    needs_steps = is_successor and not is_named(machine, poll)
+    way_out = commands.explain_remedy(poll) if needs_steps else word_remedy(poll, machine)
     return commands.repair_remedy(poll, machine), way_out
 
 

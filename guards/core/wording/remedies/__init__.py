@@ -1,7 +1,8 @@
 """What an operator can do about a rollout that does not move.
 
-- Start at `suggest`, which adds the remedies for `failed_machines` and `manual_repairs`.
-- Which runs a message offers: `other_runs` simulates them, for `repair_runs`, `retry_runs` and `replace_runs`.
+- Start at `suggest`, which adds the remedies for `failed_machines`, `manual_repairs` and `etcd_members`.
+- Which runs a message offers: `replace_runs` for one machine, `repair_runs` for those that need no word, and
+  `retry_runs` for a successor that does not work. `other_runs` simulates them, after their `preparations`.
 - What such a run does to a stop: `stopped_pools`.
 - A machine that stays although it has failed its MachineHealthCheck: `held_workers`.
 - A wait that lasts too long: `overdue`, and `skipping` for `gate skip`.

@@ -1,4 +1,4 @@
-"""Find the failed machines that no ordinary run replaces, and the remedies that keep or give up their data.
+"""Find the failed machines that no ordinary run replaces, and the remedies that keep their data.
 
 A rollout replaces only outdated machines. A failed machine therefore stays if it is up to date. It also stays if its
 removal could cost etcd its quorum, or destroy the last copy of some data. An operator must then either fix the machine
@@ -13,20 +13,20 @@ from guards.core.gate.machines.health import is_down, never_had_a_node
 from guards.core.gate.machines.last_copies import hosts_keep_disks
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
+from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.versions import revert_limit
+from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.new_machines import is_starting
 from guards.core.wording.phrases import join_machine_names
-from guards.core.wording.remedies.manual_repairs import manual_delete_remedy, sibling_machines
-from guards.core.wording.remedies.replace_runs import removal_remedies
+from guards.core.wording.remedies.preparations import last_worker_warning, sibling_machines
 from guards.core.wording.remedies.stopped_pools import stop_outlasts_commit
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
 from guards.shared.runs import RunKind
-from guards.shared.values import Ready
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ def find_failed_machines(poll: Poll, pool: Pool, *, is_outage: bool) -> Iterator
 
     `is_outage` means that the budget is exceeded, several machines with data are down, or a repair run is offered.
     """
-    down = _needed_down_machines(poll, pool)
+    down = needed_down_machines(poll, pool)
     # If two control-plane machines are down, neither gets a permit, even if one of them is only under maintenance.
     held_by_quorum = pool.scope is Scope.CONTROL_PLANE and len(down) > 1
     for machine in down:
@@ -60,7 +60,7 @@ def _may_have_last_copy(poll: Poll, machine: Machine, *, is_outage: bool) -> boo
     return is_outage and not holds_no_data(poll, machine)
 
 
-def _needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
+def needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     """Return the pool's machines that are down, except those that are starting, leaving, or surplus without a Node."""
     machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     joined = [machine for machine in machines if not never_had_a_node(machine)]
@@ -90,8 +90,9 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
 
         machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
         if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
-            risk = Risk.DATA if hosts_keep_disks(poll) else Risk.NOTHING
-            yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine), loss=risk)
+            warning = _wipe_warning(poll, pool, machine)
+            risk = Risk.DATA if warning or hosts_keep_disks(poll) else Risk.NOTHING
+            yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine, warning), loss=risk)
 
     if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
         revert = f"revert or correct the last change to {pool} without lowering its replicas"
@@ -116,10 +117,25 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     return not any(is_available(peer) and not peer.outdated_reasons for peer in poll.snapshot.machines_in_pool(pool))
 
 
-def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine) -> list[Step]:
+def _wipe_warning(poll: Poll, pool: Pool, hostless: Machine) -> str:
+    """Return what follows "set replicas" if the run would then wipe a worker that may have a last copy. Else "".
+
+    Cluster API takes the outdated workers first. Nothing has rebuilt the copies of the lost host on a successor, so
+    only a check can show that others have them.
+    """
+    if warning := last_worker_warning(poll, pool, hostless):
+        return warning
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    outdated = [machine for machine in machines if machine.outdated_reasons and not holds_no_data(poll, machine)]
+    if not outdated or checks_for_pools(poll, [pool_key_of(pool)]):
+        return ""
+    return f", after which the rollout wipes {join_machine_names(outdated)} with no check for other copies"
+
+
+def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine, warning: str) -> list[Step]:
     """Return the steps that scale the pool down by one without taking a worker with data."""
     condition = f"if the host of {hostless.name} is lost"
-    scaling_text = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git"
+    scaling_text = f"set replicas of {pool} to {max(0, pool.replicas - 1)} in git{warning}"
     at_risk = _workers_at_risk(poll, pool, hostless)
     if not at_risk:
         return [Step(f"{condition}, {scaling_text}")]
@@ -147,15 +163,3 @@ def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]
         if not hostless_goes_first:
             at_risk.append(peer)
     return at_risk
-
-
-def wipe_remedies(poll: Poll, failure: FailedMachine, *, active: bool) -> Iterator[Remedy]:
-    """Yield how to replace a failed machine that no controller removes, which wipes it."""
-    pool, machine = failure.pool, failure.machine
-    condition_text = f"if {machine.name} is beyond repair and its data exists elsewhere"
-    if pool.scope is Scope.CONTROL_PLANE:
-        yield from removal_remedies(poll, machine, manual_delete_remedy(poll, machine, condition_text), active=active)
-    elif machine.node_name and machine.node_ready_status is not Ready.TRUE:
-        delete = commands.delete_machine(poll, machine.name)
-        by_hand = Remedy(f"{condition_text}, delete it, which skips all checks", delete, Risk.DATA)
-        yield from removal_remedies(poll, machine, by_hand, active=active)

@@ -9,7 +9,6 @@ from datetime import timedelta
 from itertools import islice
 
 from guards.core.gate.conditions.health_checks import build_health_check_removal
-from guards.core.gate.conditions.means import STORE_CREDENTIAL
 from guards.core.gate.conditions.windows import is_outside_windows
 from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.health_checks import needs_permit, reason_to_keep, stop_reason
@@ -19,12 +18,10 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, timestamp_age
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.core.wording.remedies.manual_repairs import manual_delete_remedy
-from guards.core.wording.remedies.other_runs import stop_run_step
-from guards.core.wording.remedies.replace_runs import removal_remedies
+from guards.core.wording.remedies.manual_repairs import give_up_remedies
 from guards.parameters import Scope
 from guards.shared.messages.cli_hints import MACHINES
-from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.shared.naming import SKIP_REMEDIATION
 from guards.shared.runs import RunKind
 
@@ -110,7 +107,7 @@ def _describe_kept(poll: Poll, pool: Pool, machine: Machine, *, active: bool) ->
 
 
 def _is_in_the_queue(poll: Poll, machine: Machine) -> bool:
-    """Return whether the run is about to remove the machine for another reason, as for a person's `--machine`."""
+    """Return whether the run is about to remove the machine for another reason, as for a person's `--replace`."""
     return any(machine in removal.machines for turn in plan(poll) for removal in turn.allowed_removals)
 
 
@@ -129,20 +126,7 @@ def _finding(poll: Poll, machine: Machine, text: str, *last_resorts: Remedy, act
     first_step = f"see why {machine.name} has failed" if is_available(machine) else f"bring {machine.name} back"
     remedies = (
         inspection_remedy(first_step, commands.describe_machines(poll, machine)),
-        *_ways_to_give_up(poll, machine, active=active),
+        *give_up_remedies(poll, machine, f"you give up {machine.name}", active=active),
         *last_resorts,
     )
     return Finding("held-worker", text, subject=f"Machine {machine.name}", remedies=remedies, key=machine.uid)
-
-
-def _ways_to_give_up(poll: Poll, machine: Machine, *, active: bool) -> Iterator[Remedy]:
-    condition = f"once the data of {machine.name} exists elsewhere"
-    if machine.scope is Scope.WORKERS:
-        delete = Remedy(f"{condition}, delete it", commands.delete_machine(poll, machine.name), Risk.DATA)
-        yield from removal_remedies(poll, machine, delete, active=active)
-    elif poll.snapshot.talos_access_problem:
-        first = (Step(STORE_CREDENTIAL), *([stop_run_step(poll)] if active else []))
-        command = commands.submit_replacement(poll, machine.name)
-        yield new_run_remedy(command, *first, text=f"{condition}, replace it", loss=Risk.DATA)
-    else:
-        yield from removal_remedies(poll, machine, manual_delete_remedy(poll, machine, condition), active=active)

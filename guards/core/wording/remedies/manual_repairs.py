@@ -1,28 +1,27 @@
-"""Advise an operator to mark or delete a failed machine that its controller will not remove.
+"""Advise an operator about a failed machine that its controller will not remove.
 
 A permit only allows a removal, and the controller still chooses the machine. If it would choose a healthy one, the
 operator must mark the failed machine with the `delete-machine` annotation. If a control-plane provider removes nothing
-while etcd is unhealthy, the operator must replace the machine with `--replace`, or where that is refused, delete it.
+while etcd is unhealthy, the operator must use `--replace`.
 
-The gate does not hold a manual delete, so the operator must verify that etcd keeps its quorum without the machine.
+A manual delete remains for a control-plane machine that would get no successor, or that has begun to leave etcd. The
+gate does not hold it, so the operator must verify that etcd keeps its quorum without the machine.
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.core.gate.machines.etcd_evidence import has_talos_control_plane, objections_of_members
 from guards.core.gate.machines.health import is_down, unstable_uids
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
 from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.gate.plan import PoolGatePlan, plan
-from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.unused_permits import passed_over_members
-from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.replace_runs import removal_remedies
+from guards.core.wording.remedies.preparations import count_surplus, sibling_machines
+from guards.core.wording.remedies.replace_runs import replace_remedies
 from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, safe_remedy
@@ -38,8 +37,8 @@ def manual_repair_findings(poll: Poll) -> Iterator[Finding]:
         yield finding
     for machine in exclude_deleting(poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)):
         if machine.is_leaving_etcd:
-            cause = "is leaving etcd and is not deleted yet"
-            yield _advise_deleting(poll, machine, cause, condition=f"if {machine.name} stays")
+            remedy = manual_delete_remedy(poll, machine, f"if {machine.name} stays")
+            yield _stuck_member(machine, "is leaving etcd and is not deleted yet", [remedy])
 
 
 def find_blocked_repairs(poll: Poll, *, active: bool = False) -> Iterator[Finding]:
@@ -48,8 +47,8 @@ def find_blocked_repairs(poll: Poll, *, active: bool = False) -> Iterator[Findin
         yield from _pool_repair_findings(poll, pool_plan, active=active)
     # These control-plane machines had a permit, which their provider did not use.
     for machine in passed_over_members(poll):
-        condition = f"if a retry does not remove {machine.name} and its data exists elsewhere{_last_copy_note(poll)}"
-        yield _advise_deleting(poll, machine, "may go, but the provider has not removed it", condition)
+        remedies = give_up_remedies(poll, machine, f"the provider does not remove {machine.name}", active=active)
+        yield _stuck_member(machine, "may go, but the provider has not removed it", remedies)
 
 
 def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan, *, active: bool) -> Iterator[Finding]:
@@ -70,17 +69,13 @@ def _pool_repair_findings(poll: Poll, pool_plan: PoolGatePlan, *, active: bool) 
 
         if _stops_the_provider(pool, machine):
             cause = "is down and etcd is not healthy" if machine.node_name else "has not joined"
-            condition = f"if {machine.name} does not recover and its data exists elsewhere"
+            condition = f"{machine.name} does not recover"
             if len(machines) > pool.replicas and not (machine.node_name or machine.has_host):
                 cause = "is an extra Machine without a host"
-                condition = f"if no host is free for {machine.name} (docs/a-pending-rollout.md)"
-            finding = _advise_deleting(poll, machine, f"{cause}, so the provider removes no machine", condition)
-            if machine in passed_over_members(poll):  # the finding about its unused permit offers the delete
-                finding = replace(finding, remedies=())
-            else:
-                remedies = removal_remedies(poll, machine, finding.remedies[0], active=active)
-                finding = replace(finding, remedies=tuple(remedies))
-            yield finding
+                condition = f"no host is free for {machine.name} (docs/a-pending-rollout.md)"
+            has_own_finding = machine in passed_over_members(poll)
+            remedies = [] if has_own_finding else give_up_remedies(poll, machine, condition, active=active)
+            yield _stuck_member(machine, f"{cause}, so the provider removes no machine", remedies)
         elif not _already_goes_first(poll, pool_plan, machine):
             yield _advise_marking(poll, pool, machine)
 
@@ -123,12 +118,6 @@ def _already_goes_first(poll: Poll, pool_plan: PoolGatePlan, machine: Machine) -
     return count_deleted_first(poll.snapshot, pool_plan.pool, [machine, *healthy], {machine.uid}) > 0
 
 
-def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
-    """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
-    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    return [peer for peer in machines if peer.machine_set_uid == machine.machine_set_uid]
-
-
 def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     """Return the advice to move the `delete-machine` annotation from any healthy sibling to this failed machine."""
     marking_commands = []
@@ -143,22 +132,26 @@ def _advise_marking(poll: Poll, pool: Pool, machine: Machine) -> Finding:
     return Finding("delete-machine", text, subject=f"Machine {machine.name}", remedies=(remedy,))
 
 
-def _advise_deleting(poll: Poll, machine: Machine, cause: str, condition: str) -> Finding:
-    """Return the advice to delete the Machine by hand. `condition` says when, as in "if cp-1 does not recover"."""
-    remedy = manual_delete_remedy(poll, machine, condition)
-    return Finding("manual-delete", cause, subject=f"Machine {machine.name}", remedies=(remedy,))
+def _stuck_member(machine: Machine, cause: str, remedies: list[Remedy]) -> Finding:
+    return Finding("manual-delete", cause, subject=f"Machine {machine.name}", remedies=tuple(remedies))
 
 
-def _last_copy_note(poll: Poll) -> str:
-    """Return a warning that a delete may lose data, if a health check of the control plane fails. Empty otherwise."""
-    reasons = []
-    for check in checks_for_pools(poll, [Scope.CONTROL_PLANE]):
-        wait = find_check_wait(poll, check, after=None, occasion="")
-        if wait and is_failing_check(wait):
-            reasons.append(wait.reason)
-    if not reasons:
-        return ""
-    return f" (its disks may hold the last copy, because {join_truncated(reasons)})"
+def give_up_remedies(poll: Poll, machine: Machine, cause: str = "", *, active: bool) -> list[Remedy]:
+    """Return `replace_remedies`, or a manual delete for a machine that no run can ever take."""
+    pool = next((pool for pool in poll.snapshot.pools if machine in poll.snapshot.machines_in_pool(pool)), None)
+    remedies = replace_remedies(poll, machine, cause, active=active)
+    if pool is None or any(remedy.run for remedy in remedies):
+        return remedies
+
+    condition = f"if {cause or f'{machine.name} does not recover'}"
+    if machine.node_name or machine.has_host:
+        condition += " and its data exists elsewhere"
+    if pool.scope is Scope.WORKERS:
+        delete = Remedy(f"{condition}, delete it, which skips all checks", commands.delete_machine(poll, machine.name))
+        return [*remedies, delete] if pool.is_exempt else remedies
+    by_hand = manual_delete_remedy(poll, machine, condition)
+    is_a_warning = not by_hand.is_last_resort
+    return [*remedies, by_hand] if pool.is_exempt or count_surplus(poll, pool) > 0 or is_a_warning else remedies
 
 
 def manual_delete_remedy(poll: Poll, machine: Machine, condition: str) -> Remedy:

@@ -10,6 +10,7 @@ gate lets through.
 import shlex
 from collections.abc import Iterator
 
+from guards.core.gate.machines.health import is_down
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import build_comparison, skip_workloads_remedy, watched_records
 from guards.core.gate.replacements.checks import is_failing_check
@@ -21,6 +22,7 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Wait
 from guards.core.wording import commands
+from guards.core.wording.remedies.replace_runs import replace_remedies
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import skip_hooks_remedies, skip_or_close_remedies
 from guards.core.wording.wiping import overrides_unless_last_copy
@@ -34,6 +36,7 @@ from guards.shared.messages.remedies import (
     sort_by_risk,
 )
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.runs import RunKind
 
 _MAX_REPLACEMENTS_IN_WARNING = 2  # for how many the override's warning lists what would be skipped
 
@@ -118,9 +121,12 @@ def _skip_remedies(poll: Poll, wait: Wait, started: list[Replacement]) -> Iterat
 
 
 def _override_remedies(poll: Poll, wait: Wait, started: list[Replacement]) -> Iterator[Remedy]:
-    """Yield the override that lets the delayed removal through the gate."""
+    """Yield the override that lets the delayed removal through the gate, or `--replace` for a machine that is down."""
     delayed_machines = _find_delayed_machines(poll, wait)
     if not delayed_machines:
+        return
+    if poll.parameters.kind is RunKind.REPLACE or is_down(delayed_machines[0], poll):
+        yield from replace_remedies(poll, delayed_machines[0], active=True)
         return
     text = commands.describe_override(wait.delayed_machines_text)
     for replacement in started[:_MAX_REPLACEMENTS_IN_WARNING]:

@@ -1,10 +1,10 @@
 """Suggest a retry: a run that replaces a new machine (the successor) again.
 
-A successor can be Ready and still not work, so that a hook or a check fails. It may hold data by then, so a run removes
-it only if the operator names it with `--machine`.
+A successor can be Ready and still not work, so that a hook or a check fails. It may hold data by then, so it goes only
+with `--replace`. If its host was at fault, that is all. If its spec was, the next successor needs another one.
 
-A run can only permit a removal that Cluster API requests. Cluster API starts with the oldest outdated MachineSet, whose
-healthy workers may have the last copy of some data. So the operator takes as many of these steps as are needed:
+A worker gets the new spec only if Cluster API asks for its removal. Cluster API starts with the oldest outdated
+MachineSet, whose healthy workers may have the last copy of some data. So the operator takes the steps that are needed:
 
 1. Revert or correct the change in git, which makes the successor outdated.
 2. Put the `delete-machine` annotation on the successor.
@@ -30,7 +30,7 @@ from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.machines.versions import could_join_now, find_blocking_skew, revert_limit, waits_for_control_plane
 from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
 from guards.core.gate.replacements.hooks import configured_hooks, find_successor
-from guards.core.gate.replacements.records import completion_waits, open_replacements, retried_records
+from guards.core.gate.replacements.records import completion_waits, open_replacements
 from guards.core.gate.replacements.rollout_machines import has_further_commit, is_from_this_rollout
 from guards.core.gate.replacements.running_hooks import is_in_hook_stage
 from guards.core.model import Machine, MachineSet, Pool
@@ -39,17 +39,13 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.new_machines import was_seen_ready
-from guards.core.wording.remedies.manual_repairs import sibling_machines
-from guards.core.wording.remedies.other_runs import simulate_next_run, stop_run_step
+from guards.core.wording.remedies.other_runs import stop_run_step
+from guards.core.wording.remedies.preparations import conditional_run, sibling_machines
+from guards.core.wording.remedies.replace_runs import assess_loss, find_replace_run
 from guards.core.wording.remedies.stopped_pools import successor_note
 from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase
-from guards.shared.durations import format_duration
-from guards.shared.messages.advised_runs import AdvisedRun
-from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, new_run_remedy
-from guards.shared.preconditions import PER_MACHINE_RULES
-from guards.shared.runs import RunKind
-from guards.shared.storage import Disks
+from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step
 from guards.shared.values import Ready
 
 NO_FAILING_CHECK = "no-failing-check"
@@ -77,8 +73,10 @@ def suggest_retries(poll: Poll, records: Iterable[Replacement], *, active: bool 
 
         if any(describe_other_outages(poll, successor)):
             remedies += _missing_worker_remedies(poll)
-        else:
-            remedies.append(_build_retry(poll, record, pool, successor, active=active))
+            continue
+        remedies.append(_build_retry(poll, record, pool, successor, active=active))
+        if not successor.outdated_reasons and find_replace_run(poll, successor):
+            remedies.append(_same_spec_retry(poll, record, successor, active=active))
     return tuple(dict.fromkeys(remedies))
 
 
@@ -156,7 +154,7 @@ def _prepare_retry(poll: Poll, record: Replacement, pool: Pool, successor: Machi
     commits = revert.commits + _commits_against_side_effects(poll, pool, successor)
     steps = _spec_change_steps(poll, pool, commits) + _marking_steps(poll, record, pool, successor)
     if revert.needs_shutdown:
-        steps.append(_shutdown_step(poll, successor))
+        steps.append(_shutdown_step(successor))
     return _RetryPreparation(steps, needs_commit=bool(commits), needs_shutdown=revert.needs_shutdown)
 
 
@@ -264,11 +262,10 @@ def _marking_steps(poll: Poll, replacement: Replacement, pool: Pool, successor: 
     return steps
 
 
-def _shutdown_step(poll: Poll, successor: Machine) -> Step:
-    delay = format_duration(poll.parameters.repair_after)
+def _shutdown_step(successor: Machine) -> Step:
     return Step(
-        f"take {successor.name} down by stopping its kubelet or its host, "
-        f"so that Cluster API asks for it first; a run removes it after {delay}"
+        f"take {successor.name} down by stopping its kubelet or its host, so that Cluster API asks for it first, "
+        "and wait until it has not been Ready for a minute"
     )
 
 
@@ -277,69 +274,46 @@ def _retry_as_remedy(
 ) -> Remedy:
     """Return the remedy that prepares the retry, and submits it.
 
-    For example: "if the spec of w-4 is at fault, make w-4 go first", and then "start a run that replaces w-4".
+    For example: "if the spec of w-4 is at fault, make w-4 go first", and then "replace w-4".
     """
     steps = list(preparation.steps)
-    # Any other run makes way for the retry. A stop would hold the rest of the rollout afterwards.
-    if active and (is_in_hook_stage(poll) or poll.run_state.workflow.is_suspended):
+    has_word = preparation.needs_shutdown or _needs_word(poll, record, successor)
+    # Any other run makes way for a retry with the word. A stop would hold the rest of the rollout afterwards.
+    is_busy = is_in_hook_stage(poll) or poll.run_state.workflow.is_suspended or poll.parameters.replace_machine
+    if active and (is_busy or not has_word):
         steps.append(stop_run_step(poll))
 
+    text = f"replace {successor.name}"
     # A successor that is taken down can fail even the checks that it has already passed.
-    defers_checks = preparation.needs_shutdown or not record.awaits_only_workloads
-    run, text = _retry_run(poll, successor), f"start a run that replaces {successor.name}"
-    if defers_checks:
-        text += ", and defers the pending hooks and failing checks"
+    if preparation.needs_shutdown or not record.awaits_only_workloads:
+        text += ", which defers the pending hooks and failing checks"
     pool = find_record_pool(poll, record)
     if pool and not preparation.needs_commit and not lags_behind_its_pool(poll, pool, successor):
         text += successor_note(poll, pool)
 
-    loss = Risk.SAFEGUARDS if _storage_verifies_copies(poll, record) else Risk.DATA
-    condition = _retry_condition(poll, successor, loss)
-    if not steps:
-        return new_run_remedy(run, text=f"{condition}, {text}", loss=loss)
-    first, *others = steps
-    opening = replace(first, text=f"{condition}, {first.text}")
-    return new_run_remedy(run, opening, *others, text=text, loss=loss)
+    loss = assess_loss(poll, successor, has_word=has_word)
+    condition, data = f"the spec of {successor.name} is at fault", " and its data exists elsewhere"
+    if successor.outdated_reasons:
+        condition = f"the spec or the host of {successor.name} is at fault"
+    run = commands.submit_replacement(poll, successor.name, has_copy_elsewhere=has_word)
+    return conditional_run(condition + (data if loss is Risk.DATA else ""), steps, text, run, loss)
 
 
-def _retry_condition(poll: Poll, successor: Machine, loss: Risk) -> str:
-    """Return what the operator must confirm before the retry."""
-    cause = f"if the spec of {successor.name} is at fault"
-    data = " and its data exists elsewhere"
-    if successor.outdated_reasons and is_down(successor, poll):
-        # While a check fails, the retry is the only way past this successor, whatever has broken it.
-        cause = f"if {successor.name} is beyond repair or its spec is at fault"
-        data = f",{data}"
-    return cause + data if loss is Risk.DATA else cause
+def _same_spec_retry(poll: Poll, record: Replacement, successor: Machine, *, active: bool) -> Remedy:
+    """Return the retry of a successor that is up to date, for a fault of its hardware."""
+    has_word = _needs_word(poll, record, successor)
+    loss = assess_loss(poll, successor, has_word=has_word)
+    condition = f"the host of {successor.name} was at fault and is fixed"
+    condition += ", and its data exists elsewhere" if loss is Risk.DATA else ""
+    run = commands.submit_replacement(poll, successor.name, has_copy_elsewhere=has_word)
+    return conditional_run(condition, [stop_run_step(poll)] if active else [], f"replace {successor.name}", run, loss)
 
 
-def _retry_run(poll: Poll, successor: Machine) -> AdvisedRun:
-    # With two failed successors, either can keep a check failing. So the run repeats this run's names.
-    names = [record.successor_name for record in retried_records(poll)]
-    if successor.name not in names:
-        names.append(successor.name)
-    return commands.submit_named_machines(simulate_next_run(poll, RunKind.RETRY, vouched_for=tuple(names)))
-
-
-def _storage_verifies_copies(poll: Poll, record: Replacement) -> bool:
-    """Return whether the run itself verifies that the successor's data exists elsewhere.
-
-    It does if every hook and check that the retry defers belongs to a `storage` entry with wiped disks, because the
-    precondition `last-copy` covers those. An entry with kept disks expects the data to survive, and looks for no other
-    copy.
-    """
-    storage = poll.parameters.storage
-    wiped_storage_names = {entry.name for entry in storage if entry.disks is Disks.WIPED}
-    if not wiped_storage_names:
-        return False
-    for waiver in poll.parameters.waive:
-        waived_rule, _, _object_name = waiver.partition("/")
-        if waived_rule in PER_MACHINE_RULES:
-            return False
-
-    # A storage entry gives its name to its hooks, and to the part of its checks' names before the slash.
-    deferred_names = set(configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE))
-    for check in checks_for_pools(poll, [record.pool_key]):
-        entry_name, _, _ = check.name.partition("/")
-        deferred_names.add(entry_name)
-    return deferred_names.issubset(wiped_storage_names)
+def _needs_word(poll: Poll, record: Replacement, successor: Machine) -> bool:
+    """Return whether the successor goes only with the word. A check that it has not passed counts as failing."""
+    checks = [] if record.has_passed_checks else checks_for_pools(poll, [record.pool_key])
+    hook_names = configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE)
+    if record.departures_awaiting_hooks and set(hook_names) - {entry.name for entry in poll.parameters.storage}:
+        return True
+    run_poll = find_replace_run(poll, successor, checks)
+    return run_poll is None or bool(run_poll.parameters.repair_machines)

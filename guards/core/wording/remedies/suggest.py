@@ -1,20 +1,20 @@
 """What a person can do about a rollout that does not move, starting with the least destructive remedy.
 
 1. Keep the failed machines and their data, for example by fixing a host.
-2. Start another kind of run that would get a permit: a repair run, a retry, or a run of the control plane alone.
-3. Give up a machine with `--replace`, or where that cannot work, bypass the gate with an override or a manual delete.
+2. Start another kind of run that would get a permit: a repair run, or a run of the control plane alone.
+3. Give up one machine with `--replace`.
 
 `_assess_failures` finds the failed machines and the runs that could still work. If a successor never works, the
-operator can close its record, or start a retry: a run that names the successor to have it replaced again.
+operator can close its record, or have it replaced again.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from itertools import islice
 
 from guards.core.gate.conditions.canary import lacks_approval
 from guards.core.gate.conditions.data_safety import find_blocking_replacements
-from guards.core.gate.conditions.maintenance import find_maintenance_blockers, machines_in_maintenance
-from guards.core.gate.conditions.repairs import find_scale_down_blockers
+from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.conditions.windows import is_outside_windows
 from guards.core.gate.machines.damage import recorded_last_copies
@@ -23,25 +23,26 @@ from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.order import pools_in_order
 from guards.core.gate.machines.removals import Loss, classify_loss, holds_no_data, is_retried
 from guards.core.gate.machines.roster import pool_key_of
-from guards.core.gate.plan import PoolGatePlan, plan
+from guards.core.gate.plan import plan
 from guards.core.gate.replacements.hooks import are_after_hooks_due, find_successor
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.replacements import Replacement
 from guards.core.stops.pools import pools_held_by_stop
-from guards.core.verdict import Finding, collect_remedies
+from guards.core.verdict import collect_remedies
 from guards.core.wording import commands
 from guards.core.wording.diagnoses.deletions import find_stuck_deletions
 from guards.core.wording.diagnoses.freed_hosts import host_remedies
 from guards.core.wording.diagnoses.new_machines import is_starting, may_come_up
+from guards.core.wording.remedies.etcd_members import faulty_member_findings
 from guards.core.wording.remedies.failed_machines import (
     FailedMachine,
     data_keeping_remedies,
     find_failed_machines,
-    wipe_remedies,
+    needed_down_machines,
 )
-from guards.core.wording.remedies.manual_repairs import find_blocked_repairs
+from guards.core.wording.remedies.manual_repairs import find_blocked_repairs, give_up_remedies
 from guards.core.wording.remedies.other_runs import (
     is_over_budget,
     simulate_next_run,
@@ -49,7 +50,6 @@ from guards.core.wording.remedies.other_runs import (
     suggest_control_plane_run,
 )
 from guards.core.wording.remedies.repair_runs import suggest_repair_runs
-from guards.core.wording.remedies.replace_runs import find_replace_run
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import close_record_remedy
 from guards.parameters import Scope
@@ -70,13 +70,14 @@ def suggest_remedies(poll: Poll, *, active: bool = False) -> tuple[Remedy, ...]:
 
     remedies = _ordinary_remedies(poll, assessment, active=active)
 
-    # A retry replaces the failed successor through the gate, so no bypass is offered beside it.
-    retries = suggest_retries(poll, _records_needing_retry(poll), active=active)
-    if not retries:
-        remedies += _bypass_remedies(poll, assessment, active=active)
     if active:
         remedies = [_with_stop_step(poll, assessment, remedy) for remedy in remedies]
-    return sort_by_risk((*remedies, *retries))
+
+    retries = suggest_retries(poll, _records_needing_retry(poll), active=active)
+    replacements = retries or _replacements(poll, assessment, active=active)
+    advised_names = {remedy.run.replaced_machine for remedy in remedies if remedy.run}
+    remedies += [each for each in replacements if not each.run or each.run.replaced_machine not in advised_names]
+    return sort_by_risk(remedies)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,11 +113,10 @@ def _assess_failures(poll: Poll, *, active: bool) -> _Assessment:
     if over_budget and not is_control_plane_run:
         control_plane_runs += suggest_control_plane_run(poll)
 
-    is_repairable_outage = several_down and bool(repair_runs)
     return _Assessment(
         repair_poll=repair_poll,
         failures=failures,
-        needs_repair_run=over_budget or is_repairable_outage,
+        needs_repair_run=over_budget or several_down,
         repair_runs=repair_runs,
         control_plane_runs=control_plane_runs,
     )
@@ -137,7 +137,7 @@ def offered_repair_runs(poll: Poll) -> list[Remedy]:
         or poll.parameters.kind is RunKind.REPAIR
         or recorded_last_copies(poll)
     ):
-        return list(suggest_repair_runs(poll))
+        return suggest_repair_runs(poll)
     return _repairs_ahead_of_schedule(poll)
 
 
@@ -149,7 +149,7 @@ def _repairs_ahead_of_schedule(poll: Poll) -> list[Remedy]:
         machines = poll.snapshot.machines_in_pool(pool)
         has_waiting = any(is_down(machine, poll) and not holds_no_data(poll, machine) for machine in machines)
         if has_waiting and (is_outside_windows(poll, pool) or lacks_approval(poll, pool)):
-            return list(suggest_repair_runs(poll))
+            return suggest_repair_runs(poll)
     return []
 
 
@@ -159,6 +159,8 @@ def down_machine_remedies(poll: Poll) -> tuple[Remedy, ...]:
         suggest_repair_runs(poll) if poll.parameters.enforce and poll.parameters.kind is not RunKind.REPAIR else ()
     )
     after_a_stop = [replace(run, first=(*run.first, stop_run_step(poll))) for run in repairs]
+    if poll.parameters.enforce and not after_a_stop:
+        after_a_stop = _replacements(poll, _assess_failures(poll, active=True), active=True)
     return sort_by_risk((commands.inspect_machines_remedy(poll), *after_a_stop))
 
 
@@ -181,7 +183,7 @@ def _machine_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> I
     for machine in machines_in_maintenance(unavailable)[:_MAX_ADVISED_MACHINES]:
         yield commands.end_maintenance_remedy(poll, machine)
     yield from host_remedies(poll)
-    yield from collect_remedies(find_stuck_deletions(poll))
+    yield from collect_remedies((*find_stuck_deletions(poll), *faulty_member_findings(poll, active=active)))
 
     manual_findings = list(find_blocked_repairs(poll, active=active))
     if assessment.repair_runs:  # they include the `delete-machine` annotations that they need
@@ -206,88 +208,42 @@ def _missing_machine_remedies(poll: Poll, pool: Pool) -> Iterator[Remedy]:
 
 def _with_stop_step(poll: Poll, assessment: _Assessment, remedy: Remedy) -> Remedy:
     """Return the remedy with a step that stops the active run, if the remedy starts a run that must replace it."""
-    if remedy.purpose not in (Purpose.RUN, Purpose.CONTINUE) or stop_run_step(poll) in remedy.first:
+    if remedy.purpose not in (Purpose.RUN, Purpose.CONTINUE) or any(step.stops_the_run for step in remedy.first):
         return remedy
     if assessment.needs_repair_run or remedy in assessment.repair_runs:
         return replace(remedy, first=(*remedy.first, stop_run_step(poll)))
     return remedy
 
 
-def _bypass_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> list[Remedy]:
-    """Return the ways to give up the failures that no offered run can be relied on to fix. They can lose data."""
+def _replacements(poll: Poll, assessment: _Assessment, *, active: bool) -> list[Remedy]:
+    """Return the ways to give up the failed machines, unless something that loses nothing comes first."""
     repair_poll = assessment.repair_poll
-    failures = [failure for failure in assessment.failures if not holds_no_data(repair_poll, failure.machine)]
-    if assessment.repair_runs or assessment.control_plane_runs:
-        failures = _failures_needing_bypass(poll, assessment.repair_runs, failures)
-        if not failures:
-            return []
     if any(is_starting(repair_poll, machine) for machine in find_unavailable_machines(poll.snapshot)):
-        return []  # once the new machine is up, a run may be able to do what needs a bypass now
-    return _wipes_and_overrides(poll, failures, active=active)
-
-
-def _failures_needing_bypass(
-    poll: Poll, repair_runs: list[Remedy], failures: list[FailedMachine]
-) -> list[FailedMachine]:
-    """Return the failed machines with data that the offered runs may never get to remove.
-
-    A run removes a machine with data only once the health checks pass. If its host is lost, a check such as "Ceph is
-    healthy" may fail for ever, so the operator also needs a bypass.
-    """
-    if any(not run.is_last_resort for run in repair_runs):
-        return []  # a run that loses no data is to be tried first
-    if _checks_pass(poll):
+        return []  # once the new machine is up, a run may need no word
+    is_repair_untried = poll.parameters.kind is not RunKind.REPAIR
+    if is_repair_untried and any(not run.first for run in assessment.repair_runs):
         return []
-    # `Loss` is ordered. The values above DEGRADED stand for machines that are healthy, or may only be rebooting.
-    return [failure for failure in failures if classify_loss(poll, failure.machine) <= Loss.DEGRADED]
+
+    failed = [failure.machine for failure in assessment.failures]
+    machines = []
+    for pool in pools_in_order(poll):
+        for machine in needed_down_machines(repair_poll, pool):
+            loss = classify_loss(repair_poll, machine)
+            is_on_a_host = bool(machine.node_name) or machine.has_host
+            if (machine in failed and is_on_a_host) or loss in (Loss.BROKEN, Loss.DEGRADED):
+                machines.append(machine)
+    # Workers wait for the control plane anyway, and may have the remaining copies of its data.
+    machines = [machine for machine in machines if machine.scope is Scope.CONTROL_PLANE] or machines
+    machines.sort(key=lambda machine: not machine.has_delete_annotation)
+
+    per_machine = (_give_up(poll, repair_poll, machine, active=active) for machine in machines)
+    return [remedy for remedies in islice(filter(None, per_machine), _MAX_ADVISED_MACHINES) for remedy in remedies]
 
 
-def _wipes_and_overrides(poll: Poll, failures: list[FailedMachine], *, active: bool) -> list[Remedy]:
-    # Another remedy may already remove a control-plane machine.
-    risks_quorum = any(finding.rule == "manual-delete" for finding in find_blocked_repairs(poll))
-    # Do not suggest wiping a worker while the control plane needs repair. Workers wait for the control plane anyway,
-    # and may have the remaining copies of a control-plane machine's data.
-    control_plane_failures = [failure for failure in failures if failure.pool.scope is Scope.CONTROL_PLANE]
-    if control_plane_failures or risks_quorum:
-        failures = control_plane_failures
-
-    bypasses: list[Remedy] = []
-    for failure in failures[:_MAX_ADVISED_MACHINES]:
-        bypasses += wipe_remedies(poll, failure, active=active)
-    if not risks_quorum:
-        replaceable = {failure.machine.name for failure in failures if find_replace_run(poll, failure.machine)}
-        bypasses += collect_remedies(each for each in _suggest_overrides(poll) if each.machine not in replaceable)
-    return bypasses
-
-
-def _suggest_overrides(poll: Poll) -> Iterator[Finding]:
-    """Yield the override commands with which an operator can replace an unavailable machine without a run.
-
-    They are the last resort if no run, not even a repair run, would permit its removal.
-    """
-    for pool_plan in plan(poll):
-        machine = _first_to_override(poll, pool_plan)
-        if machine is None:
-            continue
-        if pool_plan.blocking_finding and pool_plan.blocking_finding.rule in ("quorum", "override", "unknown"):
-            continue  # an override would endanger etcd, exists already, or would rest on an unknown state
-        text = f"replace {machine.name} without a run, which skips its checks and hooks and can lose its data"
-        override = commands.override_remedy(poll, machine, text)
-        yield Finding("override", "is unavailable", subject=f"Machine {machine.name}", remedies=(override,))
-
-
-def _first_to_override(poll: Poll, pool_plan: PoolGatePlan) -> Machine | None:
-    """Return the first unavailable machine that the controller would remove if the gate let it."""
-    for removal in pool_plan.removals:
-        if not removal.takes_only_unavailable:
-            continue
-        if find_scale_down_blockers(poll, pool_plan.pool, removal):
-            continue  # the controller does not request this removal while those machines are down
-        if find_maintenance_blockers(poll, pool_plan.pool, removal):
-            continue  # a machine is under maintenance
-        if removal.machines:
-            return removal.machines[0]
-    return None
+def _give_up(poll: Poll, repair_poll: Poll, machine: Machine, *, active: bool) -> list[Remedy]:
+    """A machine that has never worked would only fail again, unless its host has been fixed."""
+    cause = f"the host of {machine.name} was at fault and is fixed" if holds_no_data(repair_poll, machine) else ""
+    return give_up_remedies(poll, machine, cause, active=active)
 
 
 def _records_worth_closing(poll: Poll) -> list[Replacement]:
@@ -327,7 +283,7 @@ def _records_holding_run(poll: Poll) -> list[Replacement]:
 
 
 def _records_needing_retry(poll: Poll) -> list[Replacement]:
-    """Return the replacements whose outdated successor is down, and goes only if a run names it."""
+    """Return the replacements whose outdated successor is down, and goes only with `--replace`."""
     held = []
     for record in open_replacements(poll):
         successor = find_successor(poll, record)

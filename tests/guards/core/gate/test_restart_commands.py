@@ -49,7 +49,7 @@ def test_run_with_a_budget_per_scope_keeps_its_scope():
 
 def test_named_run_keeps_its_scope_repair_and_machines():
     poll = make_poll(scope="workers", repair=True, repairMachines="w-1,w-2")
-    assert str(commands.submit_named_machines(poll)) == f"{SUBMIT} --scope workers --repair --machine w-1 --machine w-2"
+    assert str(commands.submit_named_machines(poll)) == f"{SUBMIT} --replace w-1 --data-exists-elsewhere"
     assert str(commands.submit_named_machines(make_poll())) == SUBMIT
 
 

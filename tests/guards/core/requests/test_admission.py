@@ -212,7 +212,7 @@ def test_no_event_starts_a_change_from_before_the_backstop_was_installed(changed
     assert (result and result.findings[0].rule) == ("not-requested" if is_refused else None)
 
 
-@pytest.mark.parametrize(("machines", "words"), [("", ["--acknowledge"]), ("w-1", ["--machine", "w-1"])])
+@pytest.mark.parametrize(("machines", "words"), [("", ["--acknowledge"]), ("w-1", ["--data-exists-elsewhere"])])
 def test_a_refused_run_is_offered_again_with_its_flags(machines, words):
     poll = polled(repairMachines=machines, acknowledge="true")
     result = refuse_run_from_before_stop(poll, with_stop(recorded(), NOON), submission(name="queued"), None)

@@ -96,11 +96,11 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
         "The rollout was stopped in the middle of a machine.",
         "the afterMachine hooks of storage-1",
     ),
-    "check": (failing_check, "A health check holds the rollout.", "--machine storage-4"),
+    "check": (failing_check, "A health check holds the rollout.", "--replace storage-4"),
     "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
     "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
-    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "--repair --machine"),
+    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "--data-exists-elsewhere"),
     "hold": (
         on_hold,
         "An operator has put the rollout on hold.",

@@ -180,7 +180,7 @@ def test_cli_offers_a_repair_run_and_no_override_if_too_many_machines_are_down(l
         faults.not_ready(lab.person, name)
     lab.person.advance(900)
     assert any(" explain " in command for command in insights(lab)["G2"]["commands"])
-    assert f"--repair --machine {down[0]} --machine {down[1]}" in lab.cli("explain").stdout
+    assert f"--replace {down[0]} --data-exists-elsewhere" in lab.cli("explain").stdout
     assert not any("gate open" in text for text in screens(lab))
 
 

@@ -174,12 +174,12 @@ def test_scale_up_of_another_pool_does_not_restart_the_period_that_a_health_chec
     assert any(health_check_waits(poll, CP_POOL, removal(CP_2))) is restarts
 
 
-def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_gives_an_override_command() -> None:
+def test_failing_check_blocks_repair_of_a_broken_machine_and_the_alert_leads_to_replace() -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, checks={CEPH: FAILING})
     (wait,) = health_check_waits(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))
     assert wait.urgent is True
-    assert wait.remedies[-1].command == OVERRIDE.format("w-1")
+    assert wait.remedies[-1].command.endswith("--replace w-1 --data-exists-elsewhere")
     assert wait.reason == (
         "it is broken, but check ceph does not pass, and the check does not set skipForRepair; "
         "this run did not see the check passing at the time when w-1 failed"
@@ -295,8 +295,8 @@ def test_three_members_are_replaced_one_at_a_time_even_with_a_larger_budget() ->
     assert find_blocking_replacements(poll, WORKER_POOL, removal(W_2)) == []
 
 
-@pytest.mark.parametrize(("successor", "command"), [("w-1", "explain"), ("w-2", "gate open")])
-def test_broken_machine_is_offered_no_override_if_it_can_be_retried(successor: str, command: str) -> None:
+@pytest.mark.parametrize(("successor", "command"), [("w-1", "explain"), ("w-2", "submit")])
+def test_broken_machine_is_left_to_explain_if_it_is_a_successor(successor: str, command: str) -> None:
     broken = failed("w-1", 900)
     poll = make_poll(broken, W_2, W_3, records=[succeeded("w-0", successor)], checks={CEPH: FAILING})
     (wait,) = health_check_waits(poll, WORKER_POOL, removal(broken, loss=Loss.BROKEN))

@@ -4,15 +4,13 @@ import pytest
 
 from guards.core.verdict import Finding
 from guards.core.wording.remedies.manual_repairs import find_blocked_repairs, manual_delete_remedy
-from guards.core.wording.remedies.other_runs import stop_run_step
-from guards.core.wording.remedies.repair_attempts import RepairAttempt, attempt_as_remedy
 from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.core.wording.reports.gate_summary import summarize_gate
 from guards.shared.check_specs import encode_checks
 from guards.shared.messages.remedies import Risk
 from guards.shared.messages.sentences import format_findings, format_with_remedies
 from tests.support.core.builders import after
-from tests.support.gate.polls import STATES, cases, machine_of, make_poll, permit, pool_of, record
+from tests.support.gate.polls import STATES, cases, make_poll, permit
 from tests.support.rollouts.checked import CHECK
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
@@ -62,12 +60,25 @@ def test_deleting_the_only_machine_that_has_joined_is_never_offered():
     assert "cp-1 is the only control-plane machine that has joined" in remedy.text
 
 
-def test_override_of_an_unavailable_worker_says_that_it_can_lose_data():
-    (override,) = (
-        each for each in suggest_remedies(make_poll(w="old+degraded old old")) if " gate open " in each.command
-    )
-    assert override.loss is Risk.DATA
-    assert "can lose its data" in override.text
+def test_unavailable_worker_gets_replace_in_place_of_an_override_and_the_warning_that_it_can_lose_data():
+    (remedy,) = (each for each in suggest_remedies(make_poll(w="old+degraded old old")) if each.is_last_resort)
+    assert (remedy.run.replaced_machine, remedy.loss) == ("w-1", Risk.DATA)
+
+
+SCALE_DOWNS = {
+    "the last worker is outdated": ("old new+hostless", True, Risk.DATA),
+    "no check guards the outdated workers": ("old old new+hostless", False, Risk.DATA),
+    "a check guards them": ("old old new+hostless", True, Risk.NOTHING),
+    "no worker is outdated": ("new new+hostless", False, Risk.NOTHING),
+}
+
+
+@pytest.mark.parametrize(("workers", "has_check", "loss"), **cases(SCALE_DOWNS))
+def test_scale_down_for_a_lost_host_declares_that_the_run_wipes_a_healthy_worker(workers, has_check, loss):
+    poll = make_poll(w=workers, **{"checks": encode_checks([CHECK])} if has_check else {})
+    offers = [each for each in suggest_remedies(poll) if any("set replicas" in step.text for step in each.first)]
+    assert {each.loss for each in offers} == {loss}
+    assert all(("wipes w-1" in each.first[-1].text) == (loss is Risk.DATA) for each in offers)
 
 
 def test_etcd_of_kubeadm_is_checked_without_talosctl():
@@ -76,19 +87,23 @@ def test_etcd_of_kubeadm_is_checked_without_talosctl():
     assert [check.command for check in checks] == ["", ""]
 
 
-def test_repair_run_stops_the_active_run_once_and_a_retry_does_not():
-    run_state = {"last_copy_names": frozenset({"w-1"})}
-    poll = make_poll(
-        w="old+broken old old", records=[record("w", "w-1")], checks=encode_checks([CHECK]), run_state=run_state
-    )
+def test_replacement_stops_the_active_run_once():
+    poll = make_poll(w="old+broken old old", run_state={"last_copy_names": frozenset({"w-1"})})
     runs = [remedy for remedy in suggest_remedies(poll, active=True) if remedy.ends_with_a_run]
-    assert [run.first.count(stop_run_step(poll)) for run in runs] == [1, 0]
+    assert [[step.stops_the_run for step in run.first] for run in runs] == [[True]]
 
 
-def test_repair_run_keeps_its_condition_if_the_marks_are_set_already():
-    poll = make_poll(w="old+off+marked old+off old", repair=True)
-    attempt = RepairAttempt(pool_of(poll, "w"), (machine_of(poll, "w-1"),), marks_targets=True)
-    assert attempt_as_remedy(poll, attempt).steps[0].text.startswith("if the data of w-1 exists elsewhere")
+@pytest.mark.parametrize(("own_word", "offers"), [("", 1), ("w-1", 0)])
+def test_run_with_replace_is_not_advised_again_unless_it_lacks_the_word(own_word, offers):
+    run_state = {"last_copy_names": frozenset({"w-1"})}
+    poll = make_poll(w="new+broken new new", replace_machine="w-1", repair_machines=own_word, run_state=run_state)
+    assert sum("--replace w-1" in remedy.command for remedy in suggest_remedies(poll)) == offers
+
+
+def test_replacement_keeps_its_condition_if_the_mark_is_set_already():
+    poll = make_poll(w="old+off+marked old+off old")
+    first, *_ = (remedy for remedy in suggest_remedies(poll) if "--replace w-1" in remedy.command)
+    assert "its data exists elsewhere" in first.steps[0].text
 
 
 @pytest.mark.parametrize(
@@ -108,14 +123,20 @@ def test_marking_a_failed_machine_is_not_called_harmless():
     assert remedy.loss is Risk.DATA
 
 
-@pytest.mark.parametrize("members", ["old+broken old old", "old+broken old+broken old", "new+broken new new new"])
+MEMBERS = {
+    "one is down": ("old+broken old old", 1, 0),
+    "two are down": ("old+broken old+broken old", 0, 0),
+    "one too many, which would get no successor": ("new+broken new new new", 0, 1),
+}
+
+
+@pytest.mark.parametrize(("members", "replacements", "deletes"), **cases(MEMBERS))
 @pytest.mark.parametrize("permits", [[], [permit("cp-1", granted_at=after(-200))]])
-def test_manual_delete_is_offered_once_and_keeps_its_condition_about_data(members, permits):
-    poll = make_poll(cp=members, cp_pool={"etcd_healthy": False}, permits=permits)
-    details = list(find_blocked_repairs(poll))
-    message = format_findings([Finding("", "no progress", remedies=suggest_remedies(poll)), *details])
-    log = " ".join(finding.text_with_remedies for finding in details)
-    for output in (message, log):
-        assert output.count("delete machines.cluster.x-k8s.io cp-1") == 1
-        assert output.count("delete machines.cluster.x-k8s.io") == members.count("broken")
-        assert output.count("its data exists elsewhere, check") == members.count("broken")
+def test_member_that_stops_its_provider_is_deleted_by_hand_only_if_no_run_can_take_it(
+    members, replacements, deletes, permits
+):
+    poll = make_poll(cp=members, cp_pool={"etcd_healthy": False, "provider": "talos"}, permits=permits)
+    stall = Finding("", "no progress", remedies=suggest_remedies(poll))
+    message = format_findings([stall, *find_blocked_repairs(poll)])
+    assert (message.count("--replace cp-1"), message.count("delete machines")) == (replacements, deletes)
+    assert message.count("its data exists elsewhere") == replacements + deletes
