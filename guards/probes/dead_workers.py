@@ -15,7 +15,7 @@ from guards.shared.messages.remedies import in_workload_cluster
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from guards.storage.copies import DeadNode, find_unproven_copies
+from guards.storage.copies import FaultyNode, find_unproven_copies
 
 MAX_EXAMINED_WORKERS = 3
 """Each takes a read of every system. If more are down, none is examined, so that a large outage slows no poll."""
@@ -32,17 +32,17 @@ def examine_dead_workers(context: ProbeContext) -> dict[str, tuple[UnprovenCopy,
         is_covered = machine.scope is Scope.WORKERS or machine.is_remediation_due or named_name
         if machine.node_ready_status is Ready.TRUE:
             if named_name:
-                dead_nodes[machine.uid] = DeadNode(machine.node_name, timedelta(0), is_up=True)
+                dead_nodes[machine.uid] = FaultyNode(machine.node_name, timedelta(0), is_up=True)
         elif is_covered and machine.node_ready_since:
             down_for = context.snapshot.server_time - machine.node_ready_since
-            dead_nodes[machine.uid] = DeadNode(machine.node_name, down_for)
+            dead_nodes[machine.uid] = FaultyNode(machine.node_name, down_for)
 
     if len(dead_nodes) > MAX_EXAMINED_WORKERS:
         return dict.fromkeys(dead_nodes, (UnprovenCopy(f"{len(dead_nodes)} workers are down"),))
     return {uid: tuple(_examine(context, dead)) for uid, dead in dead_nodes.items()}
 
 
-def _examine(context: ProbeContext, dead: DeadNode) -> Iterator[UnprovenCopy]:
+def _examine(context: ProbeContext, dead: FaultyNode) -> Iterator[UnprovenCopy]:
     if not dead.is_noticed():
         yield UnprovenCopy("the storage may not have noticed the failure yet")
         return

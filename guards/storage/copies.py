@@ -98,7 +98,7 @@ def find_wipe_losses(wipe: HostWipe, entry: StorageEntry, reader: Client) -> lis
 
 
 @dataclass(frozen=True, slots=True)
-class DeadNode:
+class FaultyNode:
     """The Node of a machine that is to go although its storage is unhealthy."""
 
     name: str
@@ -120,9 +120,9 @@ class DeadNode:
         return HostWipe(self.name, frozenset({self.name}), now - self.down_for - TIME_TO_NOTICE)
 
 
-def find_unproven_copies(dead: DeadNode, entry: StorageEntry, reader: Client) -> list[NodeHold]:
+def find_unproven_copies(faulty: FaultyNode, entry: StorageEntry, reader: Client) -> list[NodeHold]:
     """Return the data on the Node of which no evidence since the failure shows another good copy. Raises KubeError.
 
     The result does not depend on the entry's `disks`, because a dead host may never return its disks.
     """
-    return list(import_module(f"guards.storage.{entry.kind}.dead").find_unproven_copies(dead, entry, reader))
+    return list(import_module(f"guards.storage.{entry.kind}.dead").find_unproven_copies(faulty, entry, reader))

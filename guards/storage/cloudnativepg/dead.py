@@ -1,4 +1,4 @@
-"""What CloudNativePG cannot prove about the databases on a dead Node.
+"""What CloudNativePG cannot prove about the databases on a faulty Node.
 
 The evidence is a Ready primary on another Node that is Ready. That Node's kubelet keeps the pod's readiness current, so
 the rules for a freed host need no addition. If the primary was on the dead Node, the failover must have finished.
@@ -17,16 +17,16 @@ from guards.storage.cloudnativepg.copies import find_last_copies
 from guards.storage.cloudnativepg.freed import find_wipe_losses
 from guards.storage.cloudnativepg.objects import read_state
 from guards.storage.cloudnativepg.rules import find_instances_on_node
-from guards.storage.copies import DeadNode, NodeHold
+from guards.storage.copies import FaultyNode, NodeHold
 from guards.storage.unguarded.reading import read_volumes_on_disks
 from guards.storage.volumes import NODE, read_node
 
 
-def find_unproven_copies(dead: DeadNode, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
+def find_unproven_copies(faulty: FaultyNode, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:
     """Return the claims on the Node whose PostgreSQL Cluster is not known to go on without them."""
-    if dead.is_up:
-        return _find_needed_instances(dead.name, entry, reader)
-    return find_wipe_losses(dead.as_wipe(reader.now()), entry, reader)
+    if faulty.is_up:
+        return _find_needed_instances(faulty.name, entry, reader)
+    return find_wipe_losses(faulty.as_wipe(reader.now()), entry, reader)
 
 
 def _find_needed_instances(node_name: str, entry: StorageEntry, reader: Client) -> Iterator[NodeHold]:

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 from guards.kube.api.client import Client
 from guards.shared.storage import StorageEntry
-from guards.storage.copies import DeadNode, HostWipe, find_unproven_copies, find_wipe_losses
+from guards.storage.copies import FaultyNode, HostWipe, find_unproven_copies, find_wipe_losses
 
 DEPARTED_AT = datetime(2026, 6, 1, tzinfo=UTC)
 
@@ -21,5 +21,5 @@ def unproven(
     entry: StorageEntry, reader: Client, node: str, down_seconds: int = 600, *, is_up: bool = False
 ) -> list[str]:
     """Return the names of what is not proven to have another copy, while the Node is dead, or else up."""
-    holds = find_unproven_copies(DeadNode(node, timedelta(seconds=down_seconds), is_up=is_up), entry, reader)
+    holds = find_unproven_copies(FaultyNode(node, timedelta(seconds=down_seconds), is_up=is_up), entry, reader)
     return sorted({hold.waiver_name for hold in holds})
