@@ -80,6 +80,8 @@ SEQUENCE_STARTED_AT = f"{KEY_PREFIX}sequence-started-at"
 """On the later runs of `submit --all`: when its first run was created. They end no stop that came after that."""
 ATTENDED_UNTIL = f"{KEY_PREFIX}attended-until"
 """The Workflow annotation with the time, by the API server's clock, until which `submit --replace` waits to delete."""
+SHOWN = f"{KEY_PREFIX}shown"
+"""The Workflow annotation with the state of the cluster to which the user of `submit --replace` has agreed."""
 BACKSTOP_NAME = "capi-rollout-backstop"  # of its ServiceAccount, WorkflowTemplate and CronWorkflow
 BACKSTOP_SUBMITTER = f"cronworkflow/{BACKSTOP_NAME}"
 """The value of SUBMITTED_BY if the backstop has decided to start the run."""

@@ -26,6 +26,7 @@ from guards.kube.argo import suspensions
 from guards.kube.argo.nodes import find_queue_nodes, nodes_by_id
 from guards.kube.argo.rounds import read_rounds_state
 from guards.kube.argo.run_status import stops_after_machine
+from guards.kube.argo.shown import read_shown
 from guards.kube.argo.shutdowns import is_unattended, was_attended
 from guards.kube.argo.step_results import was_retried
 from guards.kube.argo.suspensions import read_given_approvals
@@ -191,6 +192,7 @@ def read_workflow_state(
         is_stopping=stops_after_machine(workflow),
         is_unattended=is_unattended(workflow, parameters, environment.clock.now() + environment.clock.server_ahead()),
         was_attended=was_attended(workflow),
+        shown=read_shown(workflow),
         holds_semaphore=bool(find_queue_nodes(nodes.values())),
         rounds_status=read_rounds_state(workflow, nodes),
     )

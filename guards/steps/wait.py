@@ -4,6 +4,7 @@ from guards.core.lease_state import is_run_under_way
 from guards.core.observations import WorkflowState
 from guards.core.verdict import Result
 from guards.exits import Exit
+from guards.kube.argo.shown import read_shown
 from guards.parameters import Parameters, Scope
 from guards.runner.revocation import grants_permits
 from guards.runner.standby import WaitLoop, WaitSession, fetch_workflow_and_track_approval, waiting_scope
@@ -42,7 +43,7 @@ def run_wait(environment: Environment, parameters: Parameters) -> Result:
     scope = Scope(lease_state.saved_by_step) if under_way else waiting_scope(workflow)
     session = WaitSession(environment.cluster, environment.clock, environment.journal, parameters, scope)
     session.inherit_lease_state(lease_state)
-    session.workflow_state = read_stops(environment, parameters, poller, WorkflowState())
+    session.workflow_state = read_stops(environment, parameters, poller, WorkflowState(shown=read_shown(workflow)))
     if under_way:
         poller.call_with_retries(session.reacquire)
     return WaitLoop(poller, first_snapshot, session, new_notifier(environment, session)).run()

@@ -30,7 +30,6 @@ from workflows.site import Site
 from workflows.site.model import as_site
 from workflows.submission import replacement, workflow
 from workflows.submission.backend import ArgoBackend, select_argo_server
-from workflows.submission.deletion import Deletion
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target, parse_run_parameters
 
@@ -90,8 +89,9 @@ def submit(  # noqa: PLR0913 - the flags of the command
 ) -> Run:
     """Start a run, as `capi-rollout submit` does, and return at once. The create request is never retried.
 
-    With the parameter `replaceMachine`, it asks nothing, waits for the run's go-ahead, and deletes that Machine before
-    it returns. That needs the Kubernetes API.
+    With the parameter `replaceMachine`, it acts as `submit --replace --yes`, and `repairMachines` with the same name
+    stands for `--data-exists-elsewhere`. Unless Cluster API removes that Machine itself, it waits for the run's
+    go-ahead, and deletes the Machine before it returns. That needs the Kubernetes API.
 
     Args:
         site: The configuration, or the path of its file.
@@ -131,14 +131,14 @@ def submit(  # noqa: PLR0913 - the flags of the command
 
 
 def _replace(backend: ArgoBackend, target: Target, *, dry_run: bool) -> dict[str, Any]:
-    """Submit a run that replaces one machine, delete the Machine on its go-ahead, and return the Workflow."""
-    client = replacement.require_kubernetes_api(backend)
-    proposal = replacement.propose(client, target)
-    manifest = replacement.build_attended_submission(client, proposal.target)
-    created = workflow.submit(client, proposal.target, manifest, dry_run=dry_run)
-    if proposal.machine and not dry_run:
-        deletion = Deletion(client, proposal.target, created, proposal.machine, proposal.copy_holders, lambda _: None)
-        deletion.carry_out(timeout=None)
+    """Submit a run that replaces one machine, delete the Machine on a go-ahead, and return the Workflow."""
+    if isinstance(backend, Client):
+        proposal = replacement.propose(backend, target)
+    else:
+        proposal = replacement.propose_unseen(backend, target)
+    created = workflow.submit(backend, proposal.target, proposal.build_workflow(), dry_run=dry_run)
+    if proposal.deletion and not dry_run:
+        proposal.deletion.carry_out(created, timeout=None, tell=lambda _: None)
     return created
 
 

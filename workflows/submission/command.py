@@ -195,7 +195,6 @@ def _submit(
     """Submit a run, and keep its connection open until the block ends."""
     from guards.kube.argo.shutdowns import read_sequence_start
     from workflows.submission import workflow as runs
-    from workflows.submission.backend import select_argo_server
     from workflows.submission.preview import describe_new_run, resolve_pool_names
 
     print_warnings(target.flag_warnings)
@@ -209,24 +208,34 @@ def _submit(
     if dry_run is DryRun.CLIENT:
         print_warnings(_client_dry_run_warnings(target))
         yield _Submission(target, build_body(target))
-    elif server := select_argo_server(options.kubeconfig, options.context):
+        return
+    with _connect(options, watch) as (backend, client):
+        target = resolve_pool_names(client, target) if client else target
+        body = build_body(target)
+        # The notes come first, because preflight ends a stop.
+        notes = describe_new_run(client, target, read_sequence_start(body)) if client else []
+        workflow = _create_workflow(backend, target, body, dry_run)
+        for note in notes:
+            print_message(note)
+        yield _Submission(target, workflow, backend, progress_client=client if watch else None)
+
+
+@contextmanager
+def _connect(options: ClusterOptions, watch: bool) -> Iterator[tuple[ArgoBackend, Client | None]]:
+    """Yield the backend that takes the run, and the same again unless it is Argo Server, which serves no cluster."""
+    from workflows.submission.backend import select_argo_server
+
+    if server := select_argo_server(options.kubeconfig, options.context):
         print_message(f"Argo Server {server.connection.server_url}  (from ARGO_SERVER)", bold=True)
         if watch:
             print_message(
                 "--watch needs the Kubernetes API (--context or --kubeconfig); waiting without progress instead"
             )
         with closing(server):
-            workflow = _create_workflow(server, target, build_body(target), dry_run)
-            yield _Submission(target, workflow, server)
+            yield server, None
     else:
         with options.connect() as client:
-            target = resolve_pool_names(client, target)
-            body = build_body(target)
-            notes = describe_new_run(client, target, read_sequence_start(body))  # first, because preflight ends a stop
-            workflow = _create_workflow(client, target, body, dry_run)
-            for note in notes:
-                print_message(note)
-            yield _Submission(target, workflow, client, progress_client=client if watch else None)
+            yield client, client
 
 
 def _client_dry_run_warnings(target: Target) -> Iterator[str]:
@@ -234,38 +243,32 @@ def _client_dry_run_warnings(target: Target) -> Iterator[str]:
     if name or target.parameters.pools:
         yield f"only --dry-run server checks the name after {'--replace' if name else '--pool'}"
     if name:
-        yield f"a run that you create from this Workflow leaves {name} in place, because only `submit` deletes it"
+        yield f"a run that you create from this Workflow leaves {name} in place, unless Cluster API takes it itself"
 
 
 def _replace(
     options: ClusterOptions, target: Target, dry_run: DryRun, output: OutputFormat, attention: _Attention
 ) -> None:
-    """Ask, submit the run, delete the Machine on its go-ahead, and follow the run further if the flags say so."""
+    """Ask, submit the run, delete the Machine on a go-ahead, and follow the run further if the flags say so."""
     from workflows.submission import replacement
-    from workflows.submission.backend import select_argo_server
-    from workflows.submission.deletion import Deletion
     from workflows.submission.preview import describe_new_run
 
     print_warnings(target.flag_warnings)
-    if server := select_argo_server(options.kubeconfig, options.context):
-        with closing(server):
-            replacement.require_kubernetes_api(server)
-    with options.connect() as client:
-        proposal = replacement.propose(client, target)
+    with _connect(options, attention.watch) as (backend, client):
+        proposal = replacement.propose(client, target) if client else replacement.propose_unseen(backend, target)
         target = proposal.target
-        for line in (*proposal.lines, *describe_new_run(client, target)):
+        for line in (*proposal.lines, *(describe_new_run(client, target) if client else ())):
             print_message(line)
         confirm(yes=attention.yes or dry_run is DryRun.SERVER)
 
-        workflow = _create_workflow(client, target, replacement.build_attended_submission(client, target), dry_run)
+        workflow = _create_workflow(backend, target, proposal.build_workflow(), dry_run)
         print_output(workflow, output, table=_creation_message(workflow, dry_run), name=_kubectl_name(workflow))
-        started_at, max_wait = client.now(), attention.max_wait
-        if proposal.machine and dry_run is DryRun.NONE:
-            deletion = Deletion(client, target, workflow, proposal.machine, proposal.copy_holders, print_message)
-            deletion.carry_out(max_wait)
+        started_at, max_wait = backend.now(), attention.max_wait
+        if proposal.deletion and dry_run is DryRun.NONE:
+            proposal.deletion.carry_out(workflow, max_wait, print_message)
         if attention.watch or attention.wait:
-            submission = _Submission(target, workflow, client, progress_client=client if attention.watch else None)
-            time_left = max_wait and max(max_wait - (client.now() - started_at), timedelta(0))
+            submission = _Submission(target, workflow, backend, progress_client=client if attention.watch else None)
+            time_left = max_wait and max(max_wait - (backend.now() - started_at), timedelta(0))
             with detach_on_interrupt():
                 result, failure_lines = submission.wait(time_left)
             exit_with_run_result(result, failure_lines)

@@ -14,7 +14,6 @@ from datetime import datetime, timedelta
 from guards.core.model import Machine
 from guards.core.permits import ATTENDANCE_PERIOD, MAX_DELETE_DELAY, Gate
 from guards.core.verdict import Result
-from guards.core.wording.phrases import join_machine_names
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
 from guards.kube.api.client import Client
@@ -25,7 +24,7 @@ from guards.kube.ports import Object
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import MACHINES
-from guards.shared.naming import ATTENDED_UNTIL, CLUSTER_LABEL
+from guards.shared.naming import ATTENDED_UNTIL
 from workflows.live.run import parse_run
 from workflows.terminal.problem import CommandError, Unconfirmed
 from workflows.terminal.target import Target
@@ -33,11 +32,6 @@ from workflows.terminal.target import Target
 POLL_SECONDS = 3.0
 _RENEWAL_INTERVAL = timedelta(seconds=20)
 _PROGRESS_INTERVAL = timedelta(seconds=30)  # a run's message can change with each poll
-
-
-def attendance_end(client: Client) -> str:
-    """Return the value of the annotation with which the caller attends a run from now on."""
-    return str(format_timestamp(_server_now(client) + ATTENDANCE_PERIOD))
 
 
 def _server_now(client: Client) -> datetime:
@@ -53,20 +47,27 @@ def is_supervising(workflow: Object) -> bool:
 
 @dataclass
 class Deletion:
-    """The deletion of one Machine under one run. `tell` receives the progress."""
+    """The deletion of one Machine under one run."""
 
     client: Client
     target: Target
-    workflow: Object
     machine: Machine
-    copy_holders: tuple[Machine, ...]
-    tell: Callable[[str], object]
+    workflow: Object = field(init=False)
+    tell: Callable[[str], object] = field(init=False)
     _may_be_deleted: bool = field(default=False, init=False)
     _renewed_at: datetime | None = field(default=None, init=False)
     _last_progress: tuple[str, datetime] | None = field(default=None, init=False)
 
-    def carry_out(self, timeout: timedelta | None) -> None:
-        """Return once the Machine is being deleted. Otherwise raise `CommandError`, or pass on Ctrl-C."""
+    def attendance_end(self) -> str:
+        """Return the value of the annotation with which the caller attends the run from now on."""
+        return str(format_timestamp(_server_now(self.client) + ATTENDANCE_PERIOD))
+
+    def carry_out(self, workflow: Object, timeout: timedelta | None, tell: Callable[[str], object]) -> None:
+        """Return once the Machine is being deleted. Otherwise raise `CommandError`, or pass on Ctrl-C.
+
+        `tell` receives the progress.
+        """
+        self.workflow, self.tell = workflow, tell
         try:
             self._wait_and_delete(timeout)
         except KeyboardInterrupt:
@@ -107,7 +108,7 @@ class Deletion:
     def _renew_attendance(self) -> None:
         now = self.client.now()
         if self._renewed_at is None or now - self._renewed_at >= _RENEWAL_INTERVAL:
-            self._attend_until(attendance_end(self.client))
+            self._attend_until(self.attendance_end())
             self._renewed_at = now
 
     def _attend_until(self, time: str) -> None:
@@ -129,23 +130,10 @@ class Deletion:
             self._tell_progress(gate)
             return False
 
-        self._require_copy_holders()
         workflow = self.client.get(WORKFLOW, metadata["namespace"], metadata["name"])
         if workflow["metadata"]["uid"] != metadata["uid"] or not is_supervising(workflow):
             return False
         return self.client.now() - read_at < MAX_DELETE_DELAY and self._delete(resource_version)
-
-    def _require_copy_holders(self) -> None:
-        """Refuse if a machine has gone since `--machine` was given. A queued run finds no trace of a scale-down."""
-        if not self.copy_holders:
-            return
-        parameters = self.target.parameters
-        selector = f"{CLUSTER_LABEL}={parameters.cluster_name}"
-        uids = self.client.list(MACHINE, parameters.cluster_namespace, selector, lambda each: each["metadata"]["uid"])
-        if gone := [machine for machine in self.copy_holders if machine.uid not in uids]:
-            cause = f"{join_machine_names(gone)} left after --machine had been given"
-            advice = f"if the data of {self.machine.name} still exists elsewhere, repeat this command"
-            raise CommandError(Exit.REFUSED, f"{self._not_deleted}, and the run ends: {cause}. Next: {advice}")
 
     def _read_version_if_staying(self) -> str | None:
         """Return the Machine's resourceVersion, or None if it is being deleted or gone."""
@@ -153,6 +141,9 @@ class Deletion:
             metadata = self.client.get(MACHINE, self.target.parameters.cluster_namespace, self.machine.name)["metadata"]
         except NotFound:
             return None
+        if metadata["uid"] != self.machine.uid and not self._may_be_deleted:
+            cause = "it has got a new UID, so it may be another machine. Next: capi-rollout status"
+            raise CommandError(Exit.REFUSED, f"{self._not_deleted}, and the run ends: {cause}")
         is_staying = metadata["uid"] == self.machine.uid and not metadata.get("deletionTimestamp")
         return str(metadata["resourceVersion"]) if is_staying else None
 

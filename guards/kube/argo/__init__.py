@@ -6,5 +6,5 @@ and drills. `triggered` builds the Workflow of a new run, and `applied` reads th
 
 `synchronization` reads the cluster's mutex and the queue of a fleet, and `queued_runs` those that wait for the mutex.
 `backstop` reads how earlier runs have ended, `shutdowns` when a person ended one, and `history` collects
-a run's events. `starts` reads whether the next run can start by itself.
+a run's events. `starts` reads whether the next run can start by itself, and `shown` what `--replace` has shown.
 """

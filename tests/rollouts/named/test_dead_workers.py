@@ -112,7 +112,7 @@ def test_word_lapses_if_another_machine_is_lost_while_the_run_is_queued(event) -
     lab.advance(300)
     run.execute(HOUR)
     assert "w-2" not in lab.removed
-    run.refused("repair")
+    run.refused("replace")
     replace_machine(lab, "w-2", HOUR, repairMachines="w-2")
     assert "w-2" in lab.removed
 
@@ -122,7 +122,7 @@ def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
     faults.not_ready(lab, "w-2")
     lab.after(REPAIR + 30, faults.not_ready, lab, "w-1")
     lab.advance(40)
-    replace_machine(lab, "w-2", HOUR, repairMachines="w-2").refused("repair")
+    replace_machine(lab, "w-2", HOUR, repairMachines="w-2").refused("replace")
     assert lab.removed == []
 
 

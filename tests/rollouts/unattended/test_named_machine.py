@@ -75,7 +75,7 @@ def test_scale_down_that_a_run_of_another_pool_has_left_stays_held(install):
 
 
 @pytest.mark.parametrize("is_open", [True, False])
-def test_command_says_if_the_word_passes_failing_checks(install, is_open):
+def test_command_says_that_the_word_passes_failing_checks_and_an_open_replacement(install, is_open):
     site = install("continue", workers={"w": 3})
     if is_open:
         add_check(site, lambda: not site.removed)
@@ -83,7 +83,7 @@ def test_command_says_if_the_word_passes_failing_checks(install, is_open):
     faults.cut_power(site, "w-3")
     site.live(PASS)
     text = preview(site, "--replace", "w-3", "--data-exists-elsewhere", "--dry-run", "server")
-    assert ("will be deleted" in text, "even if checks fail" in text) == (True, is_open), text
+    assert ("even if checks fail" in text, "is open" in text) == (True, is_open), text
 
 
 def test_backstop_does_not_pass_off_a_rollout_as_the_retry_of_a_failed_replacement(install, capsys):

@@ -34,5 +34,6 @@ class WorkerJudge:
             self._is_new_control_plane = False
 
     def check(self, grant) -> None:
-        is_allowed = grant.pool.name == "cp" or self._is_released or self.site.starts == "all"
+        is_named = self.site.active and list(grant.machines) == [self.site.active.parameters.replace_machine]
+        is_allowed = is_named or grant.pool.name == "cp" or self._is_released or self.site.starts == "all"
         assert is_allowed, f"an edit that replaces no control-plane machine has released {grant.machines}"

@@ -15,6 +15,7 @@ from guards.core.permits import Permit
 from guards.flags import BadInput, read_submit_parameters
 from guards.kube.access import MACHINE, WORKFLOW
 from guards.kube.api.client import Client
+from guards.kube.argo.shown import read_shown
 from guards.kube.errors import Conflict, Forbidden, Unreachable
 from guards.kube.permits import read_gate, write_gate
 from guards.shared.naming import ATTENDED_UNTIL, STOP_AFTER_MACHINE
@@ -149,13 +150,6 @@ def test_client_dry_run_warns_that_it_checks_no_name(on: Run, api: FakeApi, flag
 
 @pytest.mark.thorough
 class TestBeforeTheRun:
-    def test_argo_server_is_rejected(self, on: Run, api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setenv("ARGO_SERVER", api.url.removeprefix("http://"))
-        monkeypatch.setenv("ARGO_SECURE", "false")
-        result = on("submit", "--replace", "w-1")
-        assert (result.exit_code, api.requests) == (2, [])
-        assert "--context" in result.stderr
-
     def test_unknown_machine_is_refused(self, played: Played) -> None:
         played.name = "another-cluster-w-1"
         assert (played.replace().exit_code, played.workflows()) == (3, [])
@@ -261,19 +255,13 @@ class TestTheDelete:
         assert (result.exit_code, played.deletes) == (0, [])
         assert "somebody else" in result.stderr
 
-    @pytest.mark.parametrize(("has_word", "shrinks", "code"), [(True, True, 3), (True, False, 0), (False, True, 0)])
-    def test_word_lapses_if_a_pool_shrinks_meanwhile(
-        self, played: Played, has_word: bool, shrinks: bool, code: int
-    ) -> None:
-        def scale_down() -> None:
-            played.person.change_pool_spec("apps", replicas=1 if shrinks else 2)
-            played.person.advance(1800)
+    def test_machine_with_another_uid_is_neither_deleted_nor_reported_as_deleted(self, played: Played) -> None:
+        def restore() -> None:
+            played.go_ahead()
+            played.person.machine(played.name).uid = "restored"
 
-        result = played.replace(*["--data-exists-elsewhere"] * has_word, then=(scale_down, played.go_ahead))
-        assert result.exit_code == code
-        assert (played.machine["uid"] in played.deletes) is (code == 0)
-        if code:
-            assert played.attendance_left() < timedelta(0)
+        assert played.replace(then=(restore,)).exit_code == 3
+        played.assert_left_alone()
 
     def test_ctrl_c_ends_the_run_without_a_stop(self, played: Played) -> None:
         assert played.replace(then=(interrupt,)).exit_code == 130
@@ -326,6 +314,12 @@ class TestFromPython:
         played.script = [played.go_ahead]
         submitted = submit(site, "homelab", {"replaceMachine": played.name})
         assert (submitted.name, played.deletes) == (played.workflows()[0]["metadata"]["name"], [played.machine["uid"]])
+
+    def test_submit_binds_the_run_to_what_it_has_read(self, played: Played, site: Site) -> None:
+        played.script = [played.go_ahead]
+        shown = read_shown(submit(site, "homelab", {"replaceMachine": played.name}).manifest)
+        assert shown
+        assert (shown.uid, len(shown.states or ())) == (played.machine["uid"], len(played.person.machines()))
 
     def test_lost_answer_is_its_own_error(self, played: Played, site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
         intercept_deletes(monkeypatch, Unreachable("no answer"), is_applied=False)

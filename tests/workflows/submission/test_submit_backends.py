@@ -13,6 +13,7 @@ import pytest
 from hera.shared import global_config
 from hera.workflows import WorkflowsService
 
+from guards.shared.naming import ATTENDED_UNTIL, SHOWN
 from tests.support.api.tls import HERE, ca_file, context, serving
 from tests.support.cli.fakeapi import TEMPLATE, WORKFLOWS, FakeApi, kubeconfig, status
 from tests.support.cli.fixtures import ROOT, Run
@@ -279,3 +280,13 @@ def test_python_submit_and_wait_work_without_typer_or_rich_and_print_nothing(ser
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     done = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+@pytest.mark.thorough
+def test_replace_through_argo_server_asks_and_promises_no_delete(run: Run, argo: FakeArgoServer) -> None:
+    assert (run("submit", "--replace", "w-1").exit_code, argo.envelopes) == (2, [])
+    result = run("submit", "--replace", "w-1", "--yes")
+    assert (result.exit_code, "--context" in result.stderr) == (0, True)
+    submit(SITE, "homelab", {"replaceMachine": "w-1"})
+    annotations = [each["workflow"]["metadata"]["annotations"] for each in argo.envelopes]
+    assert [(SHOWN in each, ATTENDED_UNTIL in each) for each in annotations] == [(True, False)] * 2

@@ -7,8 +7,9 @@ preflight and every poll until the deletion ask for the refusals, so a change in
 from collections.abc import Iterator
 
 from guards.core.gate.conditions.means import choose_means, means_refusals
-from guards.core.gate.conditions.shown import changed_since_submission, later_commit_refusals
+from guards.core.gate.conditions.shown import lapse_refusals
 from guards.core.gate.machines.accounting import is_gate_open, usable_permits
+from guards.core.gate.machines.consent import has_word
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.last_copies import name_required_reason
 from guards.core.gate.machines.named import (
@@ -25,13 +26,13 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.core.wording.phrases import join_machine_names, join_truncated
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
 from guards.shared.runs import RunKind
 
 LAST_COPY_KEY = "last-copy"
-"""The key of the refusal that `--machine` lifts."""
+"""The key of the refusal that `--data-exists-elsewhere` lifts."""
 
 
 def replace_refusals(poll: Poll) -> list[Finding]:
@@ -49,9 +50,8 @@ def replace_refusals(poll: Poll) -> list[Finding]:
 
     pool = means.pool
     refusals = [*_authority_refusals(poll, pool), *_successor_refusals(poll, pool, machine)]
-    refusals += later_commit_refusals(poll, pool, machine)
     refusals += means_refusals(poll, means)
-    return refusals or list(_last_copy_refusals(poll, machine))
+    return refusals or list(_last_copy_refusals(poll, machine)) or list(lapse_refusals(poll, means))
 
 
 def _refusal(text: str, *remedies: Remedy) -> Finding:
@@ -68,7 +68,9 @@ def _contradictions(poll: Poll) -> Iterator[Finding]:
         )
     if parameters.exceeds_one_machine:
         alone = new_run_remedy(commands.submit_replacement(poll, name), text=f"replace only {name}")
-        yield _refusal("--replace takes one machine, so it excludes --repair, --pool and any other --machine", alone)
+        yield _refusal(
+            "--replace takes one machine, so it excludes --repair, --pool and repairMachines for another", alone
+        )
 
 
 def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
@@ -120,22 +122,15 @@ def _successor_refusals(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Fi
 
 
 def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
-    """Refuse a machine that is down and may have the last copy of some data, unless `--machine` names it too.
-
-    That word lapses with the loss of a further machine, which may have been where the data existed.
-    """
+    """Refuse a machine that is down and may have the last copy of some data, unless that is said to exist elsewhere."""
     reason = name_required_reason(poll, machine) if is_down(machine, poll) else ""
-    if reason and machine.name in poll.parameters.repair_machines:
-        changed = changed_since_submission(poll, machine)
-        later = f"{join_machine_names(changed)} failed, left or came after --machine had been given"
-        reason = f"{reason}, and {later}" if changed else ""
-    if reason:
+    if reason and not has_word(poll, machine):
         remedies = commands.repair_remedy(poll, machine), give_up_remedy(poll, machine)
         yield Finding("repair", reason, remedies=remedies, key=LAST_COPY_KEY)
 
 
 def replacements_in_the_way(poll: Poll, machine: Machine) -> list[Replacement]:
-    """Return the begun replacements that may wait for this worker's copies, and that `--machine` lets it pass."""
+    """Return the begun replacements that may wait for this worker's copies, and that the word lets it pass."""
     records = other_replacements(poll, [machine]) if machine.scope is Scope.WORKERS else []
     return [record for record in records if record.removal_started_at and record.successor_name != machine.name]
 

@@ -8,6 +8,7 @@ who has submitted the run deletes the Machine. Cluster API creates the successor
 from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.consent import has_word, is_later
 from guards.core.gate.machines.health import due_machines, is_down
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.tracking import tracked_records
@@ -117,11 +118,9 @@ def is_given_up(poll: Poll, removal: Removal) -> bool:
 
 
 def is_vouched_for(poll: Poll, broken: Machine) -> bool:
-    """Return whether `--replace` and `--machine` have named it after it had failed. No earlier word passes a check."""
-    if broken.name != poll.parameters.replace_machine or broken.name not in poll.parameters.repair_machines:
-        return False
-    submitted_at, failed_at = poll.run_state.workflow.submitted_at, broken.ready_since
-    return submitted_at is None or failed_at is None or failed_at <= submitted_at
+    """Return whether `--replace` has the word for it, given after it had failed. No earlier word passes a check."""
+    is_named = broken.name == poll.parameters.replace_machine
+    return is_named and has_word(poll, broken) and not is_later(poll, broken.ready_since)
 
 
 def is_on_delete(pool: Pool) -> bool:

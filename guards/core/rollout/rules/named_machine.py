@@ -39,7 +39,7 @@ def _reason_to_end(poll: Poll) -> Finding | None:
         return None  # its removal has begun
 
     machine, workflow = means.machine, poll.run_state.workflow
-    hint = "" if means.uses_permit else ", and keep that command running"
+    hint = "" if means.uses_permit else " through the Kubernetes API, and keep that command running"
     again = new_run_remedy(commands.submit(poll), text=f"replace {machine.name}{hint}")
     if workflow.is_stopping:
         return Finding("stopped", f"the run was stopped, so {machine.name} stays", remedies=(again,))

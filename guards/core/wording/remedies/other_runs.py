@@ -61,6 +61,7 @@ def simulate_next_run(
         left_pool_names=(),
         is_automatic=False,
         submitted_at=None,
+        shown=None,
         queued_runs=(),
     )
     if poll.run_state.workflow.is_stopping:

@@ -95,7 +95,7 @@ def type_in(lab: Lab, command: str) -> Run:
     kubeconfig.write_text(json.dumps(config))
 
     words = [word for word in shlex.split(command)[1:] if word != "--watch"]
-    program = [sys.executable, "-m", "workflows", *words, "--site", str(lab.site), "-o", "name"]
+    program = [sys.executable, "-m", "workflows", *words, "--yes", "--site", str(lab.site), "-o", "name"]
     environment = lab.management.environment | {"KUBECONFIG": str(kubeconfig)}
     done = subprocess.run(
         program, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
@@ -131,14 +131,14 @@ def test_two_dead_workers_stay_and_finish_by_the_printed_commands(management: Ma
     settle(lab)
     dead = lab.machines(WEB)[:2]
     cut_power(lab, *dead)
-    wait_for("both to count as down", lambda: advised(lab, f"--machine {dead[1]}"), 90, 5)
+    wait_for("both to count as down", lambda: advised(lab, f"--replace {dead[1]} --data-exists-elsewhere"), 90, 5)
     summary = pass_of_the_backstop(management, lab.namespace)
     assert ("[held-worker]" in summary, "-mhc-" in summary) == (True, False), summary
     lab.assert_held(5)
 
     for name in dead:
         assert name in lab.machines(WEB)
-        lab.finish(type_in(lab, advised(lab, f"--replace {name} --machine {name}")))
+        lab.finish(type_in(lab, advised(lab, f"--replace {name} --data-exists-elsewhere")))
     assert [each.machine for each in lab.seen.departures] == dead
     assert (lab.seen.grants, lab.available(WEB, 0)) == ([], 3)
 
@@ -169,7 +169,7 @@ def test_rollout_replaces_a_dead_successor_but_keeps_one_that_dies_during_the_ne
     assert {each.machine for each in lab.seen.departures} == {*old, first}
     assert lab.seen.violations(down=2) == []
 
-    lab.finish(type_in(lab, advised(lab, f"--replace {second} --machine {second}")))
+    lab.finish(type_in(lab, advised(lab, f"--replace {second} --data-exists-elsewhere")))
     assert lab.available(WEB, 1) == 2
 
 
@@ -183,7 +183,12 @@ def test_max_in_flight_and_a_deleted_pool_with_two_dead_workers(management: Mana
         lab.set_node(name, "off")
     reasons = {"MachineDeleting", "RemediationDeferred"}
     wait_for("one rejected DELETE", lambda: {remediation_reason(lab, name) for name in dead} == reasons)
-    wait_for("both to be announced", lambda: all(advised(lab, f"--machine {name}") for name in dead), 180, 5)
+    wait_for(
+        "both to be announced",
+        lambda: all(advised(lab, f"--replace {name} --data-exists-elsewhere") for name in dead),
+        180,
+        5,
+    )
     assert "-mhc-" not in pass_of_the_backstop(management, lab.namespace)
     lab.assert_held(5)
 

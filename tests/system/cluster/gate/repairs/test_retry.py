@@ -25,17 +25,17 @@ def offered_retry(lab: Lab, successor: str) -> list[Object]:
             "remedies"
         ]
         assert not any(re.search("gate open|delete machine", each["command"]) for each in remedies), remedies
-        return [each for each in remedies if "--machine" in each["command"]]
+        return [each for each in remedies if "--data-exists-elsewhere" in each["command"]]
 
     (remedy,) = wait_for("a retry among the remedies", offered, 90, 3)
-    assert (remedy["loss"], re.findall(r"--machine (\S+)", remedy["command"])) == ("data", [successor])
+    assert (remedy["loss"], re.findall(r"--replace (\S+)", remedy["command"])) == ("data", [successor])
     return [*remedy["first"], remedy]
 
 
 def assert_the_retry_leads(lab: Lab, successor: str) -> None:
     def leads() -> bool:
         advice = json.loads(lab.management.workflows("explain", "--site", str(lab.site), "-o", "json").stdout)
-        return any(f"--machine {successor}" in remedy["command"] for remedy in advice["remedies"][:1])
+        return any(f"--replace {successor}" in remedy["command"] for remedy in advice["remedies"][:1])
 
     wait_for("the retry as the first remedy", leads, 90, 3)
     assert "To finish the revert, which can lose data:" in lab.cli("explain")
@@ -51,7 +51,8 @@ def take(lab: Lab, steps: list[Object]) -> Run:
             lab.execute(step["command"])
         else:
             lab.cli(*words(step["command"]))
-    return Run(lab.management, lab.cli(*words(submit["command"]), "-o", "name").strip().split("/")[-1], lab.namespace)
+    created = lab.cli(*words(submit["command"]), "--yes", "-o", "name")
+    return Run(lab.management, created.strip().split("/")[-1], lab.namespace)
 
 
 def words(command: str) -> list[str]:
