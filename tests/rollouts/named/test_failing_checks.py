@@ -5,11 +5,14 @@ from collections.abc import Callable
 
 import pytest
 
+from guards.shared.messages.remedies import Risk
+from guards.shared.storage import Disks, StorageEntry, StorageKind
 from guards.simulator import faults
 from tests.rollouts.unattended.installation import Installation
-from tests.rollouts.unattended.recipes import add_check, remedies
+from tests.rollouts.unattended.recipes import add_check, follow, remedies, remedy_with, settle
 from tests.support.rollouts.lab import HOUR, Lab
 from tests.support.rollouts.replacing import replace_machine
+from workflows.site.storage_levels import storage_entry_checks
 
 pytestmark = pytest.mark.thorough
 
@@ -29,10 +32,6 @@ def with_fault(state: str, *names: str) -> Lab:
         STATES[state](lab, name)
     lab.advance(60)
     return lab
-
-
-def advised(lab: Lab) -> str:
-    return " ".join((lab.runs[-1].sentence or "", *(notice.text for notice in lab.urgent)))
 
 
 @pytest.mark.parametrize("name", ["w-2", "cp-2"])
@@ -61,9 +60,11 @@ def test_printed_commands_replace_a_ready_worker_with_a_failed_disk() -> None:
         add_check(site, lambda: bool(site.removed))
         site.submit(replaceMachine="w-2", scope="workers")
         site.live(900)
-        commands = [remedy["command"] for remedy in remedies(site) if remedy["command"]]
-        assert any(command.endswith("--replace w-2 --data-exists-elsewhere") for command in commands), commands
-        assert not any("gate open" in command for command in commands)
+        assert not any("gate open" in remedy["command"] for remedy in remedies(site))
+        word = remedy_with(site, "--replace w-2 --data-exists-elsewhere")
+        assert (site.removed, word["loss"]) == ([], Risk.DATA)
+        follow(site, word)
+        assert (settle(site).sentence.count("w-2 has been replaced"), site.removed) == (1, ["w-2"])
     finally:
         site.end_processes()
 
@@ -74,6 +75,15 @@ def test_successor_must_pass_the_check(state: str) -> None:
     lab.check(lambda: False)
     run = replace_machine(lab, "w-2", 2 * WHILE, repairMachines="w-2")
     assert (run.exit != 0, lab.removed, len(lab.records)) == (True, ["w-2"], 1)
+
+
+@pytest.mark.parametrize("name", ["w-2", "cp-2"])
+def test_dead_rook_host_goes_with_the_word(name: str) -> None:
+    lab = Lab()
+    for check in storage_entry_checks(StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")):
+        lab.checks[check] = lambda: sum(machine.is_serving for machine in lab.machines()) == 6
+    lab.break_node(name)
+    assert (replace_machine(lab, name, HOUR, repairMachines=name).exit, lab.removed) == (0, [name])
 
 
 def test_two_dead_workers_go_one_after_the_other_although_the_check_needs_both() -> None:

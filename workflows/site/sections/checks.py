@@ -198,8 +198,8 @@ class HealthCheck(ConfigSection):
     skip_for_repair: bool = False
     """Let a broken machine be replaced even if this check fails.
 
-    All other machines must be available. The check must have passed until that machine broke, unless both
-    `--replace` and `--machine` name it.
+    All other machines must be available. The check must have passed until that machine broke.
+    `--data-exists-elsewhere` postpones any check, whatever this key says.
     """
 
     @model_validator(mode="after")
