@@ -110,9 +110,19 @@ def test_word_for_a_ready_machine_postpones_nothing_until_an_earlier_replacement
     assert (run.exit, lab.removed_at("w-3") > started_at + WHILE) == (0, True), run.sentence
 
 
-def test_word_for_a_ready_machine_does_not_cover_a_check_that_begins_to_fail_afterwards() -> None:
-    lab = Lab()
-    lab.check(lambda: lab.seconds < 15)
-    lab.at(100, lab.kill_pod)
+@pytest.mark.parametrize("state", STATES)
+def test_word_does_not_cover_a_check_that_begins_to_fail_afterwards(state: str) -> None:
+    lab = with_fault(state, "w-2")
+    lab.advance(WHILE)
+    fails_at = lab.seconds + 15
+    lab.check(lambda: lab.seconds < fails_at)
+    lab.after(100, lab.kill_pod)
     replace_machine(lab, "w-2", WHILE, repairMachines="w-2")
     assert lab.grants == []
+
+
+def test_word_covers_a_check_that_is_slow_to_notice_the_failure() -> None:
+    lab = with_fault("dead", "w-2")
+    fails_at = lab.seconds + 15
+    lab.check(lambda: lab.seconds < fails_at or bool(lab.removed))
+    assert (replace_machine(lab, "w-2", HOUR, repairMachines="w-2").exit, lab.removed) == (0, ["w-2"])

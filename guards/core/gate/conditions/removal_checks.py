@@ -16,7 +16,7 @@ Only the word for a machine that is down counts while another one is unavailable
 from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 
-from guards.core.gate.conditions.dead_workers import copy_proof_waits, needs_proof, word_remedy
+from guards.core.gate.conditions.dead_workers import TIME_TO_PROVE, copy_proof_waits, needs_proof, word_remedy
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.consent import has_word
 from guards.core.gate.machines.health import is_down, is_named, never_had_a_node
@@ -100,16 +100,22 @@ def checks_replaced_by_proof(poll: Poll, machine: Machine) -> list[Check]:
 def _checks_replaced_by_word(poll: Poll, pool: Pool, removal: Removal) -> list[Check]:
     """Return the checks for which the user's word stands in. It covers only what the user could know."""
     (machine,) = removal.machines
-    checks = poll.parameters.checks
-    has_current_word = is_vouched_for(poll, machine) and has_word(poll, machine)
-    if has_current_word and removal.takes_only_unavailable:
-        return list(checks)
+    checks = []
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
-        return checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
-    if has_current_word and _is_only_suspect(poll, machine):
-        # A check that has passed during this run shows a new fault, which may be on any machine.
-        return [check for check in checks if check.key not in poll.run_state.check_passing_periods]
-    return []
+        checks += checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
+    has_current_word = is_vouched_for(poll, machine) and has_word(poll, machine)
+    if has_current_word and (removal.takes_only_unavailable or _is_only_suspect(poll, machine)):
+        checks += [check for check in poll.parameters.checks if not _has_passed_despite(poll, check, machine)]
+    return checks
+
+
+def _has_passed_despite(poll: Poll, check: Check, machine: Machine) -> bool:
+    """Return whether this run saw the check pass with the machine as it is. If it fails now, the fault is a new one."""
+    period = poll.run_state.check_passing_periods.get(check.key)
+    if period is None:
+        return False
+    failed_at = machine.ready_since if is_down(machine, poll) else None
+    return failed_at is None or period[1] > failed_at + TIME_TO_PROVE  # until then, it may not have noticed
 
 
 def _is_only_suspect(poll: Poll, machine: Machine) -> bool:

@@ -13,7 +13,7 @@ from guards.core.gate.conditions.data_safety import (
     soak_waits,
 )
 from guards.core.gate.conditions.priority import skips_the_queue
-from guards.core.gate.conditions.removal_checks import check_waits_for_machines, health_check_waits
+from guards.core.gate.conditions.removal_checks import health_check_waits
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, count_stranded_replicas
 from guards.core.gate.machines.removals import Loss
 from guards.core.model import Machine
@@ -310,9 +310,11 @@ def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) 
     assert [each.awaited_description for each in health_check_waits(poll, WORKER_POOL, removal(successor))] == awaited
 
 
-def test_deferred_check_does_not_hide_another_failing_check() -> None:
-    poll = make_poll(checks={CEPH: FAILING, check("database"): FAILING})
-    (wait,) = check_waits_for_machines(poll, WORKER_POOL, [W_2], broken=False, deferred=[CEPH])
+def test_postponed_check_does_not_hide_another_failing_check() -> None:
+    successor, checks = ready("w-1", 900, outdated_reasons=OUTDATED), {CEPH: FAILING, check("database"): FAILING}
+    poll = make_poll(successor, W_2, W_3, checks=checks, replaceMachine="w-1", repairMachines="w-1")
+    poll = poll.with_run_state(check_passing_periods={check("database").key: (poll.now, poll.now)})
+    (wait,) = health_check_waits(poll, WORKER_POOL, removal(successor))
     assert "database" in wait.reason
 
 
