@@ -193,9 +193,13 @@ class Operator:
         for message in self._messages():
             yield from self._in_prose(message)
             # A last run confirms a claim that nothing is left, so that the judges of a successful run apply.
-            confirm = f"capi-rollout submit {CLUSTER}" if message.startswith("No rollout is in progress") else ""
-            yield from self._in_steps(confirm or message)
+            is_over = message.startswith("No rollout is in progress") and not self._knows_of_a_defect
+            yield from self._in_steps(f"capi-rollout submit {CLUSTER}" if is_over else message)
         yield from self._for_faulty_hardware()
+
+    @property
+    def _knows_of_a_defect(self) -> bool:
+        return any(each.defect for each in self._history.states[-1].machines.values())
 
     def _continue(self, printed: Printed) -> bool:
         self._then = self._then[1:]
@@ -215,8 +219,8 @@ class Operator:
             yield Remedy(printed.rank, printed.command, message, partial(self._type, printed))
 
     def _type(self, printed: Printed) -> bool:
-        machines = self._history.states[-1].machines.values()
-        is_fixed = all(each.available and not each.defect for each in machines)
+        is_fixed = all(each.available for each in self._history.states[-1].machines.values())
+        is_fixed = is_fixed and not self._knows_of_a_defect
         is_printed = printed.message != printed.command
         return self.typist.type(printed, is_due=is_printed and (is_fixed or not printed.is_follow_up))
 
@@ -277,8 +281,7 @@ class Operator:
             steps.append(f"set replicas of {pool.kind} {pool.name} to {pool.replicas - 1}")
         elif not several:
             return
-        flags = f"--replace {machine.name}" if several else "--acknowledge"
-        steps.append(f"capi-rollout submit {CLUSTER} {flags}")
+        steps.append(f"capi-rollout submit {CLUSTER} --replace {machine.name}")
         text = "; then ".join(steps)
         yield Remedy(Rank.REPAIR, text, text, partial(self._follow_the_manual, text))
 

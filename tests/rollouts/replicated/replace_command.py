@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import chdir, nullcontext, redirect_stderr, redirect_stdout
+from dataclasses import dataclass
 from io import StringIO
 from pathlib import Path
 from unittest.mock import patch
@@ -16,20 +17,21 @@ READING_TIME = 8
 """The seconds between the command's question and the operator's answer."""
 
 
-class ReplaceCommand(Process):
-    """`on_submit` gets the parameters of the run, `on_delete` the Machine's name, and `on_exit` this object."""
+@dataclass(frozen=True, slots=True)
+class Reactions:
+    on_question: Callable[[], object]
+    on_submit: Callable[[dict[str, str]], object]
+    """It gets the parameters of the run."""
+    on_delete: Callable[[str], object]
+    """It gets the name of the Machine."""
+    on_exit: Callable[[], object]
 
-    def __init__(
-        self,
-        cluster: SlowCluster,
-        words: list[str],
-        *,
-        on_submit: Callable[[dict[str, str]], object],
-        on_delete: Callable[[str], object],
-        on_exit: Callable[[ReplaceCommand], object],
-    ) -> None:
-        self.cluster, self.on_submit, self.on_delete = cluster, on_submit, on_delete
-        self._words, self._on_exit = words, on_exit
+
+class ReplaceCommand(Process):
+    """The command `words`, whose question is answered with yes. It begins at the first `resume`."""
+
+    def __init__(self, cluster: SlowCluster, words: list[str], reactions: Reactions) -> None:
+        self.cluster, self.reactions, self._words = cluster, reactions, words
         self._screen, self._client = StringIO(), _Client(self)
         self.exit: int | None = None
         self.run_name = ""
@@ -47,7 +49,7 @@ class ReplaceCommand(Process):
         with connection, keyboard, folder, redirect_stdout(self._screen), redirect_stderr(self._screen):
             super().resume()
         if self.has_ended and self.exit is not None:
-            self._on_exit(self)
+            self.reactions.on_exit()
 
     def _connect(self, *_: object) -> nullcontext:
         return nullcontext(self._client)
@@ -69,6 +71,7 @@ class _Keyboard(StringIO):
 
     def readline(self, *_: int) -> str:
         self._command.cluster.announce("question")
+        self._command.cluster.after(1, self._command.reactions.on_question)
         self._command.sleep(READING_TIME)
         print("y")
         return "y\n"
@@ -92,7 +95,9 @@ class _Client(Client):
         record = cluster.find("Workflow", name)
         record.labels = metadata["labels"] | {"workflows.argoproj.io/phase": "Pending"}
         record.annotations, record.body["spec"] = dict(metadata["annotations"]), body["spec"]
-        self._command.on_submit({each["name"]: each["value"] for each in body["spec"]["arguments"]["parameters"]})
+        self._command.reactions.on_submit(
+            {each["name"]: each["value"] for each in body["spec"]["arguments"]["parameters"]}
+        )
         return self.get(kind, namespace, name)
 
     def patch(self, kind, _namespace, name, body) -> None:
@@ -103,4 +108,4 @@ class _Client(Client):
 
     def delete(self, kind, namespace, name, uid, resource_version) -> None:
         self.__getattr__("delete")(kind, namespace, name, uid, resource_version)
-        self._command.on_delete(name)
+        self._command.reactions.on_delete(name)

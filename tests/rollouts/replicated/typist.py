@@ -11,7 +11,7 @@ from tests.rollouts.replicated.advice import Printed, Rank, commands_in
 from tests.rollouts.replicated.model.facts import Action, Notice
 from tests.rollouts.replicated.model.way_out import names
 from tests.rollouts.replicated.recorder import Recorder
-from tests.rollouts.replicated.replace_command import ReplaceCommand
+from tests.rollouts.replicated.replace_command import Reactions, ReplaceCommand
 from tests.rollouts.replicated.repository import stores
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.simulator import permit_edits
@@ -40,7 +40,7 @@ class Typist:
         action = Action(
             self._cluster.seconds, self._history.states[-1], printed.command, printed.message, is_due=is_due
         )
-        self._replace(action) if printed.rank is Rank.NAME else self._run(printed, action)
+        self._replace(printed.machines, action) if printed.rank is Rank.NAME else self._run(printed, action)
         return True
 
     def _run(self, printed: Printed, action: Action) -> None:
@@ -74,31 +74,35 @@ class Typist:
             if following.rank <= Rank.CAUSE and needed and not output.exit:
                 self.type(following)
 
-    def _replace(self, action: Action) -> None:
+    def _replace(self, named: tuple[str, ...], action: Action) -> None:
         """Start `submit --replace`. The operator reads the run's log instead of passing `--watch`."""
         cluster, recorder = self._cluster, self._recorder
 
-        def submit(parameters: dict[str, str]) -> None:
+        def prepare() -> None:
+            """Add the annotation that the command asks for, and retire the host if it is lost."""
             recorder.note(command.text)
+            is_lost = not all(action.before.machines[name].has_host for name in named if name in action.before.machines)
+            for printed in commands_in(command.text):
+                if " annotate " in printed.command or (is_lost and " patch " in printed.command):
+                    self.type(printed)
+
+        def submit(parameters: dict[str, str]) -> None:
             self._history.actions.append(action)
             self._terminal.submitted.append(parameters)
             self.submitted_by.append(action)
-            for annotation in (each for each in commands_in(command.text) if each.marked):
-                cluster.after(0, self.type, annotation)
 
-        def end(_: ReplaceCommand) -> None:
+        def end() -> None:
             recorder.note(f"`{action.command}` exits with {command.exit}:\n{command.text}")
             if command.exit:
-                self.refusal = Notice(cluster.seconds, text=command.text.rpartition("Continue?")[2])
+                self.refusal = Notice(cluster.seconds, text=command.text.rpartition("error: ")[2])
             if command.exit and not command.run_name:  # otherwise the model judges the run
                 is_due = command.exit != Exit.REFUSED or (action.is_due and recorder.changed_at <= action.at)
                 self._history.actions.append(replace(action, error=command.text, is_due=is_due))
 
         recorder.note(f"OPERATOR reads: {action.message}\n$ {action.command}")
         words = [word for word in shlex.split(action.command)[1:] if word not in ("--watch", "--wait")]
-        command = self.replacing = ReplaceCommand(
-            cluster, words, on_submit=submit, on_delete=lambda name: recorder.record_go_ahead(name, action), on_exit=end
-        )
+        reactions = Reactions(prepare, submit, lambda name: recorder.record_go_ahead(name, action), end)
+        command = self.replacing = ReplaceCommand(cluster, words, reactions)
         command.resume()
 
     def conditions_hold(self, printed: Printed) -> bool:
