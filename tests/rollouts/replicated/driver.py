@@ -107,7 +107,7 @@ class World:
         person._delete = lambda: (self.recorder.record_go_ahead(name, None), delete())
 
     def _is_done(self) -> bool:
-        ended = self.history.runs[-1].outcome in ("completed", "skipped") and not self.terminal.submitted
+        ended = self.history.runs[-1].outcome in ("completed", "skipped") and not self.operator.has_more_to_do
         if self.disturber.under_way and any(each.kind in HARDWARE_FAULTS for each in self.scenario.disturbances):
             return False
         return ended and self.history.states[-1].works and not self.operator.finish_scaling()

@@ -35,6 +35,8 @@ NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
 REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
+AFTER_A_FIX = re.compile(r"\s*(Then |[Rr]epair \S+: )")
+"""The beginning of a remedy whose run is only for the time after a repair."""
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")
 """The waits that can end without a change of any machine, so that a log line about them may be outdated."""
@@ -62,6 +64,8 @@ class Operator:
         """The `stop` and `submit` with which the last remedy ends."""
         self._planned = 0.0
         """When the last remedy was read, or -1 if the steps in `_then` are not from the product's output."""
+        self._spares: set[str] = set()
+        """The machines for whose lost host a spare has been added."""
         self._scale_later: dict[str, int] = {}
         self._attempts: set[tuple] = set()
         """The remedies of several steps that were taken, each with the machines and replicas of that time."""
@@ -85,6 +89,11 @@ class Operator:
         """The seconds for which the manual's timers can hold a rollout that needs nobody."""
         settings = self._history.settings
         return max(settings.repair_after, settings.soak) + settings.stable_for + settings.source_lag + 240
+
+    @property
+    def has_more_to_do(self) -> bool:
+        """Whether a command is under way, or the steps of a remedy are left."""
+        return bool(self._terminal.submitted or self.typist.is_asked or self._then)
 
     def look(self) -> None:
         """Read what is new, and apply the least destructive remedy that has not been tried in this situation."""
@@ -201,6 +210,10 @@ class Operator:
     def _knows_of_a_defect(self) -> bool:
         return any(each.defect for each in self._history.states[-1].machines.values())
 
+    @property
+    def _is_fixed(self) -> bool:
+        return all(each.available and not each.defect for each in self._history.states[-1].machines.values())
+
     def _continue(self, printed: Printed) -> bool:
         self._then = self._then[1:]
         return self.typist.type(printed, is_due=self._planned >= self._disturber.last_event)
@@ -219,20 +232,29 @@ class Operator:
             yield Remedy(printed.rank, printed.command, message, partial(self._type, printed))
 
     def _type(self, printed: Printed) -> bool:
-        is_fixed = all(each.available for each in self._history.states[-1].machines.values())
-        is_fixed = is_fixed and not self._knows_of_a_defect
         is_printed = printed.message != printed.command
-        return self.typist.type(printed, is_due=is_printed and (is_fixed or not printed.is_follow_up))
+        return self.typist.type(printed, is_due=is_printed and (self._is_fixed or not printed.is_follow_up))
 
     def _for_faulty_hardware(self) -> Iterator[Remedy]:
         """Yield the manual's command for each faulty machine, or the repair of a host that has only lost power."""
         for name, machine in self._history.states[-1].machines.items():
             if machine.defect is Defect.POWER and (self._cluster.scenario.patient or self.typist.needs([name])):
                 yield Remedy(Rank.REPAIR, f"repair {name}", "", partial(self._repair, self._cluster.machine(name)))
-            if machine.defect:
+            if self._gets_a_spare(name) and name not in self._spares:
+                yield Remedy(Rank.CAUSE, "add a host", "", partial(self._add_spare, name))
+            elif machine.defect:
                 steps = [f"capi-rollout stop {CLUSTER}"] * bool(self._cluster.active_run)
                 text = "; then ".join((*steps, f"capi-rollout submit {CLUSTER} --replace {name}"))
                 yield Remedy(Rank.NAME, f"the manual: {text}", text, partial(self._follow_the_manual, text))
+
+    def _gets_a_spare(self, name: str) -> bool:
+        machine, scenario = self._history.states[-1].machines[name], self._cluster.scenario
+        return machine.defect is Defect.LOST and (scenario.has_spare or machine.pool not in scenario.workers)
+
+    def _add_spare(self, name: str) -> bool:
+        self._spares.add(name)
+        self._cluster.servers.add(self._cluster.machine(name).pool.name)
+        return self._did(f"adds a spare for the host of {name}")
 
     def _follow_the_manual(self, text: str) -> bool:
         is_taken, self._planned = self.carry_out(text, text), -1
@@ -252,7 +274,7 @@ class Operator:
             if not each.is_reported_available() and not each.deleted and names(message, each.name)
         ]
         stuck = failed or "[deadlock]" in message or BAD_COMMIT.search(message)
-        for machine in (each for each in down if stuck and not each.server_address):
+        for machine in (each for each in down if stuck and not (each.server_address or self._gets_a_spare(each.name))):
             yield from self._for_lost_host(machine, message)
         if failed and OVER_BUDGET.search(message):
             repair = f"capi-rollout submit {CLUSTER} --repair"
@@ -315,7 +337,7 @@ class Operator:
         commands = [each for each in commands_in(message) if each.remedy == remedy]
         if not (all(map(self._is_lost, LOST_HOST.findall(remedy))) and all(map(self.typist.conditions_hold, commands))):
             return False
-        if not self._fits_the_specs(remedy):
+        if not self._fits_the_specs(remedy) or (AFTER_A_FIX.match(remedy) and not self._is_fixed):
             return False
         pool, replicas = (cluster.pool(scale[1]), int(scale[2])) if scale else (None, 0)
         machines = self._history.states[-1].machines.values()
@@ -361,7 +383,7 @@ class Operator:
 
     def _is_lost(self, name: str) -> bool:
         """Return whether the machine's host has died, or it has no host and will get none."""
-        if (machine := self._cluster.machine(name)) is None:
+        if (machine := self._cluster.machine(name)) is None or (name in self._spares and not machine.deleted):
             return False
         wiping = [each for each in self._cluster.machines(machine.pool) if each.deleted and each.server_address]
         returning = [each for each in wiping if each.plan.shutdown != NEVER]

@@ -96,6 +96,8 @@ class Scenario:
     """Whether runs require heartbeats."""
     unchecked: bool = False
     """Whether no check watches the volumes, so that only the soak time gives them time to rebuild."""
+    has_spare: bool = False
+    """Whether the operator gets a new host for a worker whose host is lost for good, instead of shrinking its pool."""
 
     @property
     def checked(self) -> bool:
@@ -154,7 +156,7 @@ def draw_with_hardware_faults(seed: int) -> Scenario:
     if not scenario.copies and any(each.kind == "failed-disk" for each in faults):
         settings = replace(scenario.settings, budget=1, stable_for=30, source_lag=10)
         scenario = replace(scenario, settings=settings, storage_pools=(*scenario.workers,), copies=2)
-    return replace(scenario, disturbances=tuple(faults))
+    return replace(scenario, disturbances=tuple(faults), has_spare=random.random() < 0.5)
 
 
 def draw_with_delays(seed: int) -> Scenario:

@@ -19,7 +19,7 @@ from workflows.submission.deletion import Deletion
 
 pytestmark = pytest.mark.thorough
 AT_REST = replace(
-    SMALL, changed=(), workers={"a": 3}, rebuild=60, patient=False, connected=True, slow_hardware=False,
+    SMALL, changed=(), workers={"a": 3}, rebuild=60, patient=False, connected=True, slow_hardware=False, has_spare=True,
     settings=replace(CHECKED, poll_interval=60, repair_after=240),
 )  # fmt: skip
 
