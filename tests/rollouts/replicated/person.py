@@ -33,6 +33,7 @@ BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
+HOST_AT_FAULT = re.compile(r"[Ii]f the host of (\S+) was at fault")
 REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
 AFTER_A_FIX = re.compile(r"\s*(Then |[Rr]epair \S+: )")
@@ -334,7 +335,8 @@ class Operator:
     def carry_out(self, remedy: str, message: str) -> bool:
         """Take all steps of a remedy, if its conditions are true."""
         cluster, scale = self._cluster, SCALE.search(remedy)
-        commands = [each for each in commands_in(message) if each.remedy == remedy]
+        # A notification repeats its commands below its text.
+        commands = [*{each.command: each for each in commands_in(message) if each.remedy == remedy}.values()]
         if not (all(map(self._is_lost, LOST_HOST.findall(remedy))) and all(map(self.typist.conditions_hold, commands))):
             return False
         if not self._fits_the_specs(remedy) or (AFTER_A_FIX.match(remedy) and not self._is_fixed):
@@ -359,9 +361,13 @@ class Operator:
         return True
 
     def _fits_the_specs(self, remedy: str) -> bool:
-        """Return whether the spec that the remedy blames is bad, and the one to which it returns is good."""
+        """Return whether the spec that the remedy blames is bad, and any that it keeps or restores is good."""
         blamed = [self._cluster.machine(name) for name in SPEC_AT_FAULT.findall(remedy)]
         if not all(each and flaw_of(each.template) for each in blamed):
+            return False
+        if any(
+            (each := self._cluster.machine(name)) and flaw_of(each.template) for name in HOST_AT_FAULT.findall(remedy)
+        ):
             return False
         return not any(flaw_of(self._edited(pool, values)) for pool, values in REVERT.findall(remedy))
 
