@@ -25,7 +25,6 @@ from guards.shared.naming import (
     ENTRYPOINT,
     LOCK_NAMESPACE,
     RUN_RETENTION,
-    SAFE_DEFAULTS_ANNOTATION,
     WORKFLOW_TEMPLATE,
     drill_metadata,
     instance_labels,
@@ -194,9 +193,7 @@ def build_run_template(site: Site, hook_templates: list[Manifest]) -> Manifest:
         extra_templates=[*hook_templates, *trial_templates],
         spec_overrides=hooks.workflow_fields(site),
     )
-    manifest = apply_customize(site, manifest)
-    manifest["metadata"].setdefault("annotations", {})[SAFE_DEFAULTS_ANNOTATION] = "true"
-    return manifest
+    return apply_customize(site, manifest)
 
 
 @isolate_hera_context

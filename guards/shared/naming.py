@@ -109,8 +109,6 @@ NUDGE_ANNOTATION = f"{KEY_PREFIX}nudge"
 The value does not matter: a change to any annotation of the pool ends the controller's back-off.
 """
 
-SAFE_DEFAULTS_ANNOTATION = f"{KEY_PREFIX}safe-defaults"
-"""Marks a WorkflowTemplate for which an omitted key of the config file meant that its safeguard is on."""
 GATE_LABEL = f"{KEY_PREFIX}gate"
 GATE_DISABLED = "disabled"  # the value of GATE_LABEL that excludes a Namespace from the admission policy
 

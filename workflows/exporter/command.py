@@ -96,7 +96,6 @@ def _print_notes(exported: Exported, config: Site) -> None:
     """Print the edits that the user must make to their kustomizations, and then all warnings."""
     from workflows.exporter.overlay import OVERLAY_ROOT
     from workflows.exporter.replacement_notes import new_pool_notes
-    from workflows.exporter.upgrade_notes import is_upgrade
     from workflows.safeguards import describe_disabled_safeguards, describe_safeguard_needs
 
     for todo in exported.todos:
@@ -104,11 +103,10 @@ def _print_notes(exported: Exported, config: Site) -> None:
     for note in (exported.validation, *exported.not_checked, exported.placeholder):
         if note:
             print_message(note)
-    # The needs are news only if more than the pools has changed, and the notes on an upgrade have them already.
+    # The needs are news only if more than the pools has changed.
     pool_folders = {OVERLAY_ROOT / cluster.overlay for cluster in config.clusters if cluster.overlay}
     changes_installation = any(change.path.parent not in pool_folders for change in exported.changes)
-    has_new_needs = changes_installation and not is_upgrade(exported.changes)
-    needs = describe_safeguard_needs(config) if has_new_needs else ()
+    needs = describe_safeguard_needs(config) if changes_installation else ()
     for note in (*needs, *describe_disabled_safeguards(config)):
         print_message(note)
     for note in (*exported.notes, *new_pool_notes(exported.changes)):

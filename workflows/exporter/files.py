@@ -64,7 +64,6 @@ from workflows.exporter.placeholder_notes import hook_image_warnings, step_image
 from workflows.exporter.pool_by_pool import exported_pool_names, restrict_to_pool, select_files_of_pool
 from workflows.exporter.programs import protect_program_export, removed_hook_notes
 from workflows.exporter.replacement_notes import replacement_warnings
-from workflows.exporter.upgrade_notes import collect_upgrade_notes, is_upgrade
 from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.site.check_levels import UNCHECKED_EXPRESSIONS, has_unchecked_expressions
@@ -150,8 +149,7 @@ def export_to(  # noqa: PLR0913 - the flags of the command
     changes = plan_updates(root, text_by_path)
     changes += plan_deletions(site, root, text_by_path)
     changes += image_pin_changes(site, root, user_kustomizations, may_update=image)
-    if is_upgrade(changes):
-        changes = with_backstop_listed(root, changes)
+    changes = with_backstop_listed(root, changes)
     protect_edited_pools(site, root, select_files_of_pool(changes, only) if only else changes)
     if only:
         changes = list(restrict_to_pool(changes, only))
@@ -218,8 +216,7 @@ def _collect_notes(
     yield from kustomization_notes(site, user_kustomizations)
     yield from _abandoned_overlay_notes(site, root)
     yield from site.migration_notes
-    # Both can name the health patch.
-    yield from dict.fromkeys([*collect_upgrade_notes(site, changes), *collect_gate_notes(site, root, changes)])
+    yield from collect_gate_notes(site, root, changes)
     if has_unchecked_expressions(site):
         yield f"warning: {UNCHECKED_EXPRESSIONS}. Next: {CelMissing.COMMAND}"
     yield from collect_hook_warnings(site, templates)

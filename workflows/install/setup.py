@@ -14,9 +14,9 @@ from guards.exits import Exit
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
-from guards.kube.fields import get_annotation, get_label
+from guards.kube.fields import get_label
 from guards.kube.ports import Object
-from guards.shared.naming import SAFE_DEFAULTS_ANNOTATION, WORKFLOW_TEMPLATE
+from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.shared.releases import ARGO_SECURITY_RELEASES, KUBERNETES
 from workflows.doctor import access as stored_access
 from workflows.doctor import prerequisites
@@ -27,7 +27,6 @@ from workflows.doctor.expected import expected_namespaces
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.rows import ResultRow, Severity
 from workflows.doctor.table import merge_across_clusters
-from workflows.exporter.upgrade_notes import describe_upgrade
 from workflows.init import argo, management
 from workflows.install import access, config, gates, manifests, restarts, sync_period
 from workflows.install.steps import InstallStep
@@ -90,8 +89,6 @@ def plan_install(
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
     steps = [*prepared_config.steps, *export_steps]
-    if _is_installed_without_safe_defaults(client, site):
-        export_notes = list(dict.fromkeys([*export_notes, *describe_upgrade(site)]))
     notes = [*prepared_config.notes, *export_notes, *warnings]
     notes += [f"note: {text}" for text in describe_unreported(site)]
     # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
@@ -204,11 +201,6 @@ def _check_existing_template(client: Client, site: Site, path: Path) -> list[str
         advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
         raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}")
     return []
-
-
-def _is_installed_without_safe_defaults(client: Client, site: Site) -> bool:
-    template = _find_template(client, site)
-    return template is not None and _is_ours(template) and get_annotation(template, SAFE_DEFAULTS_ANNOTATION) is None
 
 
 def _find_template(client: Client, site: Site) -> Object | None:

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from workflows.yamls.header import GENERATED_HEADER
 
@@ -31,11 +30,6 @@ def _without(mapping: object, keys: tuple[str, ...]) -> object:
 def migrate_protect(value: object) -> object:
     """Read `protect: true`, once a weaker level, as `strict`."""
     return "strict" if value is True else value
-
-
-def has_protect_true(config: Mapping[str, Any]) -> bool:
-    """Return whether a valid top-level mapping has a `protect` that `migrate_protect` makes stricter."""
-    return any(level.get("protect") is True for level in (config, *config["clusters"]))
 
 
 def describe_migrations(config: Mapping[str, object]) -> Iterator[str]:

@@ -33,7 +33,7 @@ from workflows.site.cluster_parameters import (
 from workflows.site.config_file import SiteError, format_errors, located_error, read_document
 from workflows.site.hook_levels import hooks_parameter, merge_phase_hooks, require_valid_hooks
 from workflows.site.keys import SiteKeys
-from workflows.site.migrations import describe_migrations, has_protect_true
+from workflows.site.migrations import describe_migrations
 from workflows.site.patches import PatchSource, PatchSources
 from workflows.site.sections.check_mistakes import find_lost_negations
 from workflows.site.sections.checks import EXPORT_CONTEXT
@@ -80,7 +80,6 @@ class _LoadedValues:
 
     by_field: dict[str, object] | None = field(default=None, compare=False)
     path: Path | None = field(default=None, compare=False)
-    has_protect_true: bool = field(default=False, compare=False)
 
 
 class Site(SiteKeys):
@@ -207,11 +206,6 @@ class Site(SiteKeys):
     def migration_notes(self) -> tuple[str, ...]:
         """Notes on the keys of the config file that no longer have an effect."""
         return self._migration_notes
-
-    @property
-    def has_protect_true(self) -> bool:
-        """Whether the config file says `protect: true`, which `protect` itself holds as `strict`."""
-        return self._as_loaded.has_protect_true
 
     @property
     def hook_files(self) -> HookFiles:
@@ -345,7 +339,7 @@ def load(path: str | os.PathLike[str], *, for_export: bool = False, read_file: R
 
     loaded_values = dict(site)
     loaded_values["parameters"] = dict(site.parameters)  # a copy, because a program can change this dict in place
-    site._as_loaded = _LoadedValues(loaded_values, path.absolute(), has_protect_true(config))
+    site._as_loaded = _LoadedValues(loaded_values, path.absolute())
     site._patch_sources = patch_sources
     site._migration_notes = tuple(describe_migrations(config))
     site._hook_files = HookFiles(path.absolute().parent)

@@ -13,7 +13,6 @@ metadata:
   annotations:
     workflows.argoproj.io/title: "CAPI rollout: control plane first, one machine at a time"
     workflows.argoproj.io/description: "Rolls out a cluster that has no spare machine: control plane first, then workers, one machine at a time. Each machine is held until a run permits its removal, so stopping the run stops the rollout after the current machine. After a change to workers alone, submit a run with scope=workers."
-    capi-rollout/safe-defaults: "true"
   labels: {app.kubernetes.io/part-of: capi-rollout}
   namespace: argo
 spec:

@@ -129,7 +129,6 @@ def _check_export(site: Site, root: Path) -> list[str]:
     from workflows.exporter.gate_notes import HEALTH_PATCH_NOTE, crd_install_note
     from workflows.exporter.hand_written import kustomization_notes, read_kustomizations
     from workflows.exporter.setting_notes import manual_start_notes
-    from workflows.exporter.upgrade_notes import describe_upgrade
 
     try:
         exported = export(site, root, check=True)
@@ -140,7 +139,6 @@ def _check_export(site: Site, root: Path) -> list[str]:
     routine_advice = {
         crd_install_note(root),
         HEALTH_PATCH_NOTE,
-        *describe_upgrade(site),
         *kustomization_notes(site, read_kustomizations(site, root)),
         *manual_start_notes(site),  # `why_submit_is_needed` covers them
     }
