@@ -77,7 +77,7 @@ manual-delete:
   do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy, have one
     leader, and are a majority. No check or hook protects the data on its disks.**
 new-run:
-  means: This run may not permit the next removal, for example because a pool's template has changed, a retry is queued, or a worker
+  means: This run may not permit the next removal, for example because a pool's template has changed, `--replace` is queued, or a worker
     commit waits for `submit`. It exits with code 3, or with 1 if Argo has ended its Workflow.
   do: Run the printed `submit` command, unless another run is already queued.
 next:
@@ -106,12 +106,13 @@ recovery:
   means: A machine that may have the last copy of some data is back, but has not yet been available for five minutes.
   do: Wait. If the five minutes keep restarting, look for a flapping condition, a pause, or an unstable connection to the workload cluster.
 repair:
-  means: A machine is down and may have the last copy of some data, so no run removes it unless you name it. A [repair run](repair.md) also
-    uses this tag when it finishes or cannot continue, for example because another machine has failed.
-  do: Bring the machine back if you can. Otherwise run `capi-rollout explain`, which prints the repair run that applies. **A machine that
-    you name with `--machine` is wiped, so make sure that its data exists elsewhere.**
+  means: A machine is down and may have the last copy of some data, so no run removes it without [your word](repair.md#when-the-run-needs-your-word).
+    A repair run also uses this tag when it finishes or cannot continue, for example because another machine has failed.
+  do: Bring the machine back if you can. Otherwise run the command that `capi-rollout explain` prints. **With `--data-exists-elsewhere`,
+    the machine is wiped, so make sure that it is true.**
 repair-after:
-  means: A machine has been down for less than `repairAfter`, so it may only be rebooting.
+  means: A machine has been down for less than `repairAfter`, so it may only be rebooting. `--replace` does not wait for one that was down when
+    the command asked, if all other Nodes' heartbeats are fresh.
   do: Wait, or bring the machine back.
 replacement:
   means: The run reports on the replacement of one machine. A replacement is *open* from the removal of the old machine until the new one is
@@ -119,19 +120,19 @@ replacement:
   do: Wait if a run is active. Otherwise submit one, unless the message says that none is needed. **Closing a replacement with `gate skip`
     can let the next machine go before the data is rebuilt.**
 replace:
-  means: '`submit --replace` cannot replace this machine safely, for example because Cluster API would create no successor. Nothing is
-    deleted, and the run exits with code 3.'
+  means: '`submit --replace` cannot replace this machine safely, for example because its pool is paused, or the spec has changed since the command asked.
+    Nothing is deleted, and the run exits with code 3.'
   do: Fix the cause that the message names, and repeat the command.
 go-ahead:
   means: The `submit --replace` command was interrupted, or did not delete the Machine within a minute of the run's go-ahead. The machine
     stays, and the run exits with code 3.
   do: Repeat the command, and keep it running until it has deleted the Machine. If you do not, undo the work of any `beforeMachine` hooks.
 retry:
-  means: A *retry* [replaces a faulty new machine again](troubleshooting.md#a-successor-is-ready-but-does-not-work). You ask for one with
-    `--machine`, and it starts once all other machines are available. The run exits with code 3 if no commit has outdated that machine, or
+  means: A [faulty successor](troubleshooting.md#a-successor-is-ready-but-does-not-work) must be replaced again. That starts once all other
+    machines are available. A run that names it only in the parameter `repairMachines` exits with code 3 if no commit has outdated it, or
     Cluster API would not replace it next.
-  do: If the run fails, or a revert is reported as unfinished, follow `capi-rollout explain`. **A retry wipes that machine even though
-    checks fail.**
+  do: Follow `capi-rollout explain`, which prints the `submit --replace` command. **With `--data-exists-elsewhere`, that machine is wiped even
+    though checks fail.**
 scale-down:
   means: Cluster API would remove more machines in one step than may be replaced at a time. The run exits with code 3.
   do: Set `replicas` back to the number of machines, submit a run, and scale down afterwards.
@@ -389,8 +390,8 @@ newest-spec:
 no-effect:
   means: In a run, a machine, pool or waiver that you named matches nothing that the run can act on. In `plan`, an edit [does less than it
     seems to](design/decisions.md#which-edits-replace-machines).
-  do: Correct or remove the name; `--machine` cannot replace a machine that is up to date. To apply an edit to the whole pool, point it at a
-    template with a new name, **which replaces its machines**. Talos' bootstrap manifests need
+  do: Correct or remove the name. To replace one machine that is up to date, use `submit --replace`. To apply an edit to the whole pool,
+    point it at a template with a new name, **which replaces its machines**. Talos' bootstrap manifests need
     [a further step](your-first-upgrade.md#5-update-the-add-ons).
 note:
   means: The run warns of something in the objects that it reads.
