@@ -74,8 +74,8 @@ maintenance:
     **Wait until the Node is Ready, or the machine may be wiped as a broken one.**
 manual-delete:
   means: The provider cannot remove a failed control-plane machine by itself.
-  do: If the machine does not recover, follow the printed steps in order. **Delete it only if all other etcd members are healthy, have one
-    leader, and are a majority. No check or hook protects the data on its disks.**
+  do: If the machine does not recover, [replace it](repair.md#replace-one-machine) with the printed command. **If only a manual delete is
+    offered, first check that all other etcd members are healthy, have one leader, and are a majority. No check or hook then protects its data.**
 new-run:
   means: This run may not permit the next removal, for example because a pool's template has changed, `--replace` is queued, or a worker
     commit waits for `submit`. It exits with code 3, or with 1 if Argo has ended its Workflow.

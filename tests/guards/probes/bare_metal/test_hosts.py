@@ -88,7 +88,7 @@ def gone(rack: Rack) -> None:
     rack.objects.remove(rack.hosts["w-1"])
 
 
-def unmet(kind: type[Rack], *changes: Callable, is_dead: bool = True, waive: str = "") -> set[str]:
+def unmet(kind: type[Rack], *changes: Callable, is_dead: bool = True, waive: str = "", replicas: int = 2) -> set[str]:
     """Return what holds w-1, which is the only machine to replace."""
     rack = rack_of(kind)
     for change in changes:
@@ -96,7 +96,8 @@ def unmet(kind: type[Rack], *changes: Callable, is_dead: bool = True, waive: str
     named = (builders.down if is_dead else builders.machine)("w-1", outdated_reasons=("named",))
     others = [replace(each, outdated_reasons=()) for each in SNAPSHOT.machines if each.name != "w-1"]
     parameters = builders.parameters(waive=waive)
-    probed = Prober(Api(rack), parameters, [Probe.HOSTS]).with_results(replace(SNAPSHOT, machines=(*others, named)))
+    snapshot = replace(SNAPSHOT, machines=(*others, named), pools=(POOLS[0], replace(POOLS[1], replicas=replicas)))
+    probed = Prober(Api(rack), parameters, [Probe.HOSTS]).with_results(snapshot)
     return {each.key for each in probed.probe_results.outcomes_by_probe[Probe.HOSTS] if each.is_unmet(parameters.waive)}
 
 
@@ -117,9 +118,10 @@ def test_dead_machine_whose_host_is_repaired_needs_no_spare(kind: type[Rack]) ->
         (Metal3, [gone]),
     ],
 )
-def test_dead_machine_whose_host_is_lost_goes_if_and_only_if_a_spare_is_free(kind: type[Rack], changes: list) -> None:
+def test_dead_machine_whose_host_is_lost_needs_a_spare_or_a_scale_down(kind: type[Rack], changes: list) -> None:
     assert unmet(kind, *changes)
     assert unmet(kind, *changes, spare) == set()
+    assert unmet(kind, *changes, replicas=1) == set()
 
 
 @pytest.mark.parametrize("change", [POWER_FAILURE, annotated("w-1", "baremetalhost.metal3.io/paused")])
