@@ -1,5 +1,7 @@
 """Store on a Workflow what `submit --replace` has shown, and read it back."""
 
+from contextlib import suppress
+
 from pydantic import ValidationError
 
 from guards.core.observations import Shown
@@ -19,10 +21,8 @@ def read_shown(workflow: Object) -> Shown | None:
     text = get_str(workflow, "metadata", "annotations", SHOWN)
     if not text:
         return None
-    try:
+    with suppress(ValidationError):
         shown: Shown = type_adapter(Shown).validate_json(text)
-    except ValidationError:
-        shown = None
-    if shown is None or shown.at.tzinfo is None:
-        raise Malformed(f"the annotation {SHOWN} of Workflow {get_str(workflow, 'metadata', 'name')} is unreadable")
-    return shown
+        if shown.at.tzinfo:
+            return shown
+    raise Malformed(f"the annotation {SHOWN} of Workflow {get_str(workflow, 'metadata', 'name')} is unreadable")

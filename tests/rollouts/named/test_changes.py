@@ -1,7 +1,8 @@
-"""A commit or a scale-down that comes after the person has agreed to `--replace`."""
+"""Changes after the submission of a `--replace` run that has no record of what was shown, as from the Argo UI."""
 
 import pytest
 
+from guards.simulator import faults
 from tests.support.rollouts.lab import HOUR, Lab
 from tests.support.rollouts.replacing import attend, replace_machine
 
@@ -30,6 +31,26 @@ def test_commit_while_the_run_is_queued_ends_it() -> None:
     lab.advance(60)
     upgrade(lab)
     lab.advance(60)
+    run.execute(HOUR).refused("replace")
+    assert lab.grants == []
+
+
+@pytest.mark.parametrize("event", [faults.cut_power, faults.delete])
+def test_loss_of_a_machine_of_another_scope_ends_the_run_for_a_healthy_one(event) -> None:
+    lab = Lab()
+    lab.check(lambda: lab.seconds > 300)
+    lab.at(100, lambda: event(lab, "w-1"))
+    replace_machine(lab, "cp-2", HOUR).refused("replace")
+    assert lab.grants == []
+
+
+def test_machine_that_is_newer_than_the_run_stays() -> None:
+    lab = Lab()
+    attend(lab, "w-2")
+    run = lab.start(replaceMachine="w-2")
+    run.publish("Pending")
+    lab.advance(60)
+    lab.machine("w-2").created_at = lab.wall_clock()
     run.execute(HOUR).refused("replace")
     assert lab.grants == []
 

@@ -23,7 +23,9 @@ class Seen(StrEnum):
 def asked_at(poll: Poll) -> datetime | None:
     """Return the time of the state to which the person agreed, or None in a preview, for which that is now."""
     workflow = poll.run_state.workflow
-    return min(filter(None, (workflow.shown and workflow.shown.at, workflow.submitted_at)), default=None)
+    if workflow.shown is None:
+        return workflow.submitted_at
+    return min(workflow.shown.at, workflow.submitted_at or workflow.shown.at)  # the command's clock may be ahead
 
 
 def has_word(poll: Poll, machine: Machine) -> bool:
