@@ -244,14 +244,14 @@ class Parameters(BaseModel):
     )
     repair_machines: MachineNames = text_field(
         "",
-        description="Comma-separated Machines whose data exists elsewhere. With repair, they may be "
-        "removed while another machine is down. Without it, an outdated successor is retried although its hook or "
-        "a check fails. Implies acknowledge.",
+        description="Comma-separated Machines whose data exists elsewhere. With replaceMachine, it stands for "
+        "--data-exists-elsewhere. With repair, they may be removed while another machine is down. Alone, it retries an "
+        "outdated successor although its hook or a check fails. Implies acknowledge.",
     )
     replace_machine: OptionalName = text_field(
         "",
         description="Replace this Machine and no other, whatever the schedule is. "
-        "It takes `submit`, which deletes the Machine with your credentials.",
+        "Unless Cluster API removes it, that takes `submit`, which deletes it with your credentials.",
     )
 
     # Supplied by the WorkflowTemplate.

@@ -140,7 +140,8 @@ class SituationReader:
         run_state = _with_pinned_pools(run_state, snapshot, parameters, is_first_poll=self._run_state is None)
         run_state = _with_pinned_templates(run_state, snapshot, lease_state, run)
         run_parameters = parameters.model_copy(update={"workflow_uid": run.uid if run and run.is_active else ""})
-        run_state = replace(run_state, workflow=with_limits(run_state.workflow, request_record, run_parameters))
+        workflow_state = replace(run_state.workflow, shown=run.shown if run else None)
+        run_state = replace(run_state, workflow=with_limits(workflow_state, request_record, run_parameters))
         run_state_with_timers = _with_wait_start_times(run_state, lease_state, run)
 
         poll = build_poll(run_state_with_timers, snapshot, parameters)

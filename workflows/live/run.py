@@ -12,10 +12,12 @@ Kubernetes Node. An active run can stand still in several ways, which `Run` keep
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 
+from guards.core.observations import Shown
 from guards.core.request_record import Origin
 from guards.core.verdict import Decision, Result
 from guards.kube.argo import suspensions
@@ -24,10 +26,12 @@ from guards.kube.argo.history import count_replaced_machines, count_updated_mach
 from guards.kube.argo.hooks import PHASES_BY_TEMPLATE, first_failed_hook
 from guards.kube.argo.nodes import STEP_NAMES, iter_step_pods, list_argo_nodes, nodes_by_id
 from guards.kube.argo.run_status import is_suspended, stops_after_machine
+from guards.kube.argo.shown import read_shown
 from guards.kube.argo.shutdowns import was_removed_from_queue
 from guards.kube.argo.step_results import StepResult, awaits_retry, has_failed_permanently, read_steps
 from guards.kube.argo.suspensions import read_given_approvals
 from guards.kube.argo.synchronization import find_blocking_workflow, in_queue_since
+from guards.kube.errors import Malformed
 from guards.kube.fields import creation_time, get_annotation, get_label, get_list, get_str, get_time, require_str
 from guards.kube.ports import Object
 from guards.parameters import SCOPES, Parameters
@@ -95,6 +99,7 @@ class Run:
     is_no_op: bool = False  # the run did nothing: it was stopped in the queue, or superseded at once
     found_converged: bool = False  # its preflight found nothing to roll out
     has_passed_preflight: bool = False  # a step has begun to supervise a scope
+    shown: Shown | None = None  # by `submit --replace`; None once the run has ended
 
     @property
     def pool_names(self) -> tuple[str, ...]:
@@ -138,11 +143,14 @@ def parse_run(workflow: Object) -> Run:
     has_failed = result is not None and bool(result.exit)
     suspension = None
     queued_since = None
+    shown = None
     approval_ids = frozenset[str]()
     if result is None:  # a run that has ended waits for nothing, whatever its nodes still show
         suspension = suspensions.find_active_suspension(workflow)
         queued_since = in_queue_since(workflow)
         approval_ids = read_given_approvals(workflow)
+        with suppress(Malformed):  # the run reports that, and `stop` must still find it
+            shown = read_shown(workflow)
 
     return Run(
         name=require_str(workflow, "metadata", "name"),
@@ -162,6 +170,7 @@ def parse_run(workflow: Object) -> Run:
         updated_in_place_count=count_updated_machines(workflow),
         suspension=suspension,
         queued_since=queued_since,
+        shown=shown,
         is_suspended_in_argo=result is None and is_suspended(workflow),
         shutdown_strategy=get_str(workflow, "spec", "shutdown"),
         origin=read_origin(workflow, trigger_generation),

@@ -8,7 +8,7 @@ import pytest
 from guards.shared.naming import ATTENDED_UNTIL, DELETE_MACHINE, SHOWN
 from guards.simulator import faults
 from tests.rollouts.replicated.terminal import Terminal
-from tests.rollouts.unattended.recipes import add_check, settle, start
+from tests.rollouts.unattended.recipes import add_check, cli, settle, start
 from tests.support.simulator import strict
 from tests.support.simulator.extra_faults import recover
 
@@ -200,6 +200,19 @@ def test_word_does_not_cover_a_machine_that_dies_during_the_question(install):
     add_check(site, lambda: bool(site.removed) or site.machine("w-3").is_serving)
     submit(site, "--replace", "w-3", WORD, during_prompt=lambda: (faults.cut_power(site, "w-3"), site.live(900)))
     assert site.removed == []
+
+
+def test_new_label_ends_nothing_and_explain_agrees(install):
+    site, name, _ = prepared(install, surplus_worker)
+    add_check(site, lambda: False)
+    submit(site, "--replace", name)
+    site.live(30)
+    site.pool("w").spec_changed_at = site.wall_clock()
+    site.touch(site.pool("w"))
+    site.live(30)
+    explained = cli(site, "explain")
+    assert site.active
+    assert ("had been asked for" in explained, "keeps running" in explained) == (False, False)
 
 
 def test_unreadable_record_permits_nothing(install):
