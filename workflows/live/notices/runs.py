@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
-from guards.core.gate.machines.named import machine_to_delete
+from guards.core.gate.machines.named import machine_to_delete, uses_permit
 from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.wording.phrases import join_truncated
 from guards.core.wording.run.named_machine import describe_replacement
@@ -109,7 +109,8 @@ def replace_run_notices(situation: Situation) -> Iterator[Insight]:
     """Yield a note if the active run replaces only one machine."""
     run, poll = situation.active_run, situation.poll
     if run and poll.parameters.kind is RunKind.REPLACE:
-        impact = "It goes only while its `submit` command keeps running." if machine_to_delete(poll) else ""
+        needs_command = machine_to_delete(poll) and not uses_permit(poll)
+        impact = "It goes only while its `submit` command keeps running." if needs_command else ""
         yield Insight(level=Level.INFO, what=f"Run {run.name} {describe_replacement(poll)}", impact=impact)
 
 

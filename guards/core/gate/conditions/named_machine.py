@@ -68,9 +68,7 @@ def _contradictions(poll: Poll) -> Iterator[Finding]:
         )
     if parameters.exceeds_one_machine:
         alone = new_run_remedy(commands.submit_replacement(poll, name), text=f"replace only {name}")
-        yield _refusal(
-            "--replace takes one machine, so it excludes --repair, --pool and any other name", alone
-        )
+        yield _refusal("--replace takes one machine, so it excludes --repair, --pool and any other name", alone)
 
 
 def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
