@@ -33,6 +33,7 @@ BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
+LAST_WORKER = re.compile(r"wipes (\S+), the pool's last worker")
 HOST_AT_FAULT = re.compile(r"[Ii]f the host of (\S+) was at fault")
 REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
@@ -289,10 +290,11 @@ class Operator:
             yield Remedy(Rank.REPAIR, f"repair {machine.name}", message, partial(self._repair, machine))
 
     def _for_lost_host(self, machine: MachineRecord, message: str) -> Iterator[Remedy]:
-        """Yield what the manual advises, for when the message has no remedy that applies."""
+        """Yield what the manual advises if no printed remedy applies: a new host, or a smaller pool if that has room."""
         cluster, pool = self._cluster, machine.pool
         members = [each for each in cluster.machines(pool) if not each.deleted]
-        if pool is cluster.control_plane:
+        holders = [each.name for each in members if each.server_address]
+        if pool is cluster.control_plane or (len(holders) == 1 and self.typist.needs(holders)):
             yield Remedy(Rank.CAUSE, "add a host", message, partial(self._add_host, pool))
             return
         if machine.node and not all(each.up_to_date for each in members):
@@ -339,7 +341,9 @@ class Operator:
         commands = [*{each.command: each for each in commands_in(message) if each.remedy == remedy}.values()]
         if not (all(map(self._is_lost, LOST_HOST.findall(remedy))) and all(map(self.typist.conditions_hold, commands))):
             return False
-        if not self._fits_the_specs(remedy) or (AFTER_A_FIX.match(remedy) and not self._is_fixed):
+        if not self._fits_the_specs(remedy) or self.typist.needs(LAST_WORKER.findall(remedy)):
+            return False
+        if AFTER_A_FIX.match(remedy) and not self._is_fixed:
             return False
         pool, replicas = (cluster.pool(scale[1]), int(scale[2])) if scale else (None, 0)
         machines = self._history.states[-1].machines.values()
@@ -400,7 +404,7 @@ class Operator:
     def _add_host(self, pool: PoolRecord) -> bool:
         machines = self._cluster.machines(pool)
         waits = any(each.node is None and not each.deleted and self._is_lost(each.name) for each in machines)
-        return waits and not self._cluster.servers.add(pool.name) and self._did("adds a server to the control plane")
+        return waits and not self._cluster.servers.add(pool.name) and self._did(f"adds a server to {pool.name}")
 
     def _postpone(self, message: str) -> bool:
         for pool in self._cluster.pools():

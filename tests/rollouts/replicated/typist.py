@@ -83,7 +83,8 @@ class Typist:
             recorder.note(command.text)
             is_lost = not all(action.before.machines[name].has_host for name in named if name in action.before.machines)
             for printed in commands_in(command.text):
-                if " annotate " in printed.command or (is_lost and " patch " in printed.command):
+                is_needed = " annotate " in printed.command and "Instead, " not in command.text
+                if is_needed or (is_lost and " patch " in printed.command):
                     self.type(printed)
 
         def submit(parameters: dict[str, str]) -> None:
