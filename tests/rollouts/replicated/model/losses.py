@@ -10,6 +10,7 @@
 """
 
 from collections.abc import Iterator
+from itertools import dropwhile
 
 from tests.rollouts.replicated.model.facts import (
     EVIDENCE_AGE,
@@ -51,9 +52,9 @@ def _risks_both_copies(remedy: Offered, state: State) -> bool:
 
 
 def _offered_losses(offer: Offer) -> Iterator[Finding]:
-    state, declared = offer.before, [LOSSES.index(each.loss) for each in offer.remedies if each.loss]
-    if declared and _may_finish_a_revert(offer.remedies[0], state):
-        del declared[0]
+    state = offer.before
+    ordered = dropwhile(lambda each: _may_finish_a_revert(each, state), offer.remedies)
+    declared = [LOSSES.index(each.loss) for each in ordered if each.loss]
     if declared != sorted(declared):
         yield Finding(offer.at, "remedy-order", ", ".join(each.loss for each in offer.remedies))
     for remedy in offer.remedies:

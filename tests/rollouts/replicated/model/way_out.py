@@ -5,6 +5,7 @@
 | silent-deadlock | nothing is pending, and the run does not say so within two minutes |
 | command-fails | a printed command fails, or its run is refused, in the state for which it was printed |
 | command-does-more | it discards a hook or a soak, or removes a working machine, that its message does not name |
+| manual-delete | a remedy deletes a Machine by hand, although `--replace` can take it |
 | needless-override | the only way out was an override, or it was one for a machine that is not at fault |
 """
 
@@ -37,10 +38,20 @@ def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator
         elif not action.error:
             yield from _discards(action, history, replacements)
             yield from _overrides(action, history, replacements)
+    for offer in history.offers:
+        for remedy in (each for each in offer.remedies if " delete machine" in each.text):
+            if any(_is_replaceable(offer.before.machines[name], offer.before) for name in remedy.removes):
+                yield Finding(offer.at, "manual-delete", f"`{remedy.text}`")
     for departure in history.departures:
         for name in departure.machines if departure.action else ():
             if departure.before.machines[name].available and not names(departure.action.message, name):
                 yield Finding(departure.at, "command-does-more", f"`{departure.action.command}` removes {name}")
+
+
+def _is_replaceable(machine: Machine, state: State) -> bool:
+    """No run takes a machine of an exempt pool, or of a control plane that has more machines than replicas."""
+    pool = state.pools[machine.pool]
+    return not (pool.exempt or (pool.control_plane and len(state.members(pool.name)) + pool.deleting > pool.replicas))
 
 
 def _had_to_be_accepted(run: Run, history: History) -> bool:

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.rollouts.replicated.model.facts import Copy, Defect, Run
+from tests.rollouts.replicated.model.facts import Copy, Defect, Offer, Offered, Run
 from tests.rollouts.replicated.model_tests.histories import Script
 
 LONG = 300
@@ -60,6 +60,16 @@ def test_run_must_not_be_refused_in_the_state_for_which_its_command_was_printed(
         script.fail("w-2")
     script.end_run("refused")
     assert script.unsafe() == (set() if why else {"command-fails"})
+
+
+@pytest.mark.parametrize(("exempt", "kinds"), [(True, set()), (False, {"manual-delete"})])
+def test_manual_delete_must_not_be_advised_for_a_machine_that_a_run_can_take(exempt: bool, kinds: set[str]) -> None:
+    script = Script()
+    script.pool("w", exempt=exempt)
+    break_down(script, "w-1", Defect.POWER)
+    delete = Offered("kubectl delete machines.cluster.x-k8s.io w-1", "data", removes=("w-1",))
+    script.history.offers.append(Offer(script.now, script.state, (delete,)))
+    assert script.unsafe() == kinds
 
 
 @pytest.mark.parametrize(("word", "kinds"), [(True, set()), (False, {"failing-check"})])
