@@ -251,7 +251,9 @@ class Operator:
 
     def _gets_a_spare(self, name: str) -> bool:
         machine, scenario = self._history.states[-1].machines[name], self._cluster.scenario
-        return machine.defect is Defect.LOST and (scenario.has_spare or machine.pool not in scenario.workers)
+        slots = sum(self._cluster.pool(pool).replicas for pool in scenario.storage_pools)
+        is_needed = machine.pool not in scenario.workers or (machine.pool in scenario.storage_pools and slots <= scenario.copies)
+        return machine.defect is Defect.LOST and (scenario.has_spare or is_needed)
 
     def _add_spare(self, name: str) -> bool:
         self._spares.add(name)

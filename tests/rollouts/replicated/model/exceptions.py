@@ -6,7 +6,7 @@ from tests.rollouts.replicated.model.facts import CHECK_INTERVAL, EVIDENCE_AGE, 
 from tests.rollouts.replicated.model.replacements import Replacement
 
 NEVER_HAD_NODE = "never had a Node"
-NEVER_READY = "outdated successor that was never Ready"
+NEVER_READY = "outdated or named successor that was never Ready"
 EMPTY = "a repair run or `--replace` removes an empty worker"
 SKIP_FOR_REPAIR = "skipForRepair"
 RETRY = "the operator has named an outdated successor"
@@ -21,9 +21,10 @@ def exception_for(
     """
     if not machine.had_node and not state.pools[machine.pool].control_plane:
         return NEVER_HAD_NODE
-    if machine.outdated and not machine.was_ready and is_successor(machine, replacements):
-        return NEVER_READY
     run = history.run_at(at)
+    is_wanted = machine.outdated or run.replaces == machine.name
+    if is_wanted and not machine.was_ready and is_successor(machine, replacements):
+        return NEVER_READY
     if state.is_empty(machine.name) and (run.repair or run.replaces == machine.name):
         return EMPTY
     if run.replaces == machine.name and machine.name in run.named:

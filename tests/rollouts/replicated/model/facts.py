@@ -196,10 +196,11 @@ class State:
 
     @property
     def works(self) -> bool:
-        """Whether it has converged, no faulty machine is left, and etcd has exactly the control plane's members."""
+        """Whether it has converged, no faulty machine is left, and etcd and the volumes are whole."""
         members = [each for each in self.machines.values() if self.pools[each.pool].control_plane]
         has_etcd = self.voters == len(members) and all(each.votes for each in members)
-        return self.converged and has_etcd and not any(each.defect for each in self.machines.values())
+        is_sound = not any(each.defect for each in self.machines.values())
+        return self.converged and is_sound and has_etcd and (self.storage_healthy or not self.checked)
 
 
 @dataclass(frozen=True, slots=True)
