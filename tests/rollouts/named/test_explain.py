@@ -62,6 +62,16 @@ def test_possible_last_copy_is_advised_with_the_word_that_it_needs():
     ]
 
 
+def test_dead_machine_under_a_check_that_no_run_has_evaluated_gets_a_command_that_works_if_the_check_fails():
+    lab = Checked()
+    lab.check(lambda: bool(lab.removed))
+    lab.advance(HOUR)
+    faults.not_ready(lab, "w-2")
+    lab.advance(HOUR)
+    assert advised(lab) == ["submit --replace w-2 --data-exists-elsewhere"]
+    assert (replace_machine(lab, "w-2", repairMachines="w-2").exit, lab.removed) == (0, ["w-2"])
+
+
 def test_pause_that_refuses_replace_is_lifted_instead_of_deleting_by_hand():
     lab = with_dead("w-2")
     faults.pause(lab, "MachineDeployment", "w")

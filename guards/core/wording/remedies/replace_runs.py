@@ -136,9 +136,12 @@ def _storage_verifies_copies(poll: Poll) -> bool:
 def find_replace_run(poll: Poll, machine: Machine, suspected_checks: Collection[Check] = ()) -> Poll | None:
     """Return the poll of a `--replace` run that would take the machine, with the word only if it needs that.
 
-    `suspected_checks` count as failing, although the poll may have no reading of them.
+    `suspected_checks` count as failing, although the poll may have no reading of them. For an unavailable machine, so
+    does every check without a reading: only a run evaluates it, and refuses such a machine if it fails.
     """
     checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
+    if not is_available(machine):
+        suspected_checks = [*suspected_checks, *(each for each in checks if each not in poll.snapshot.check_readings)]
     waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
     failing = [check for check, wait in waits.items() if check in suspected_checks or (wait and is_failing_check(wait))]
     for has_word in (False, True):
