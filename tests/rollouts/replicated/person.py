@@ -252,7 +252,9 @@ class Operator:
     def _gets_a_spare(self, name: str) -> bool:
         machine, scenario = self._history.states[-1].machines[name], self._cluster.scenario
         slots = sum(self._cluster.pool(pool).replicas for pool in scenario.storage_pools)
-        is_needed = machine.pool not in scenario.workers or (machine.pool in scenario.storage_pools and slots <= scenario.copies)
+        is_needed = machine.pool not in scenario.workers or (
+            machine.pool in scenario.storage_pools and slots <= scenario.copies
+        )
         return machine.defect is Defect.LOST and (scenario.has_spare or is_needed)
 
     def _add_spare(self, name: str) -> bool:
@@ -292,7 +294,7 @@ class Operator:
             yield Remedy(Rank.REPAIR, f"repair {machine.name}", message, partial(self._repair, machine))
 
     def _for_lost_host(self, machine: MachineRecord, message: str) -> Iterator[Remedy]:
-        """Yield what the manual advises if no printed remedy applies: a new host, or a smaller pool if that has room."""
+        """Yield what the manual advises if no printed remedy applies: a new host, or a smaller pool."""
         cluster, pool = self._cluster, machine.pool
         members = [each for each in cluster.machines(pool) if not each.deleted]
         holders = [each.name for each in members if each.server_address]

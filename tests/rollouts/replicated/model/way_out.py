@@ -38,14 +38,18 @@ def judge_way_out(history: History, replacements: list[Replacement]) -> Iterator
         elif not action.error:
             yield from _discards(action, history, replacements)
             yield from _overrides(action, history, replacements)
-    for offer in history.offers:
-        for remedy in (each for each in offer.remedies if " delete machine" in each.text):
-            if any(_is_replaceable(offer.before.machines[name], offer.before) for name in remedy.removes):
-                yield Finding(offer.at, "manual-delete", f"`{remedy.text}`")
+    yield from _manual_deletes(history)
     for departure in history.departures:
         for name in departure.machines if departure.action else ():
             if departure.before.machines[name].available and not names(departure.action.message, name):
                 yield Finding(departure.at, "command-does-more", f"`{departure.action.command}` removes {name}")
+
+
+def _manual_deletes(history: History) -> Iterator[Finding]:
+    for offer in history.offers:
+        for remedy in (each for each in offer.remedies if " delete machine" in each.text):
+            if any(_is_replaceable(offer.before.machines[name], offer.before) for name in remedy.removes):
+                yield Finding(offer.at, "manual-delete", f"`{remedy.text}`")
 
 
 def _is_replaceable(machine: Machine, state: State) -> bool:
