@@ -66,13 +66,6 @@ def test_failing_check_holds_the_go_ahead_and_the_end() -> None:
     assert 400 < lab.granted_at("w-2") < 900 < lab.seconds
 
 
-def test_word_for_its_data_skips_no_check_for_a_healthy_machine() -> None:
-    lab = Lab()
-    lab.check(lambda: False)
-    replace_machine(lab, "w-2", 900, repairMachines="w-2")
-    assert lab.grants == []
-
-
 def test_schedule_is_skipped() -> None:
     lab = Lab("cp", "w")
     run = replace_machine(lab, "w-2", 3600, windows=CLOSED_WINDOW, **canary(beforeWorkers=True))

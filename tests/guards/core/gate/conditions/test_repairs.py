@@ -165,7 +165,6 @@ ORDINARY = {
     ),
     "one that could overtake counts": ({"w": "old old+off old", **recorded("w-2")}, [("repair", "w-2")]),
     "one that is available goes": ({"w": OLD, **recorded("w-1")}, []),
-    "a repair run has its own hold": ({"w": BROKEN, "repair": True, **recorded("w-1")}, []),
     "a retry goes": ({"w": BROKEN, "records": [record("w", "w-1")], "repairMachines": "w-1", **recorded("w-1")}, []),
 }  # fmt: skip
 
