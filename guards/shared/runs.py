@@ -9,15 +9,15 @@ class RunKind(StrEnum):
     ORDINARY = "ordinary"
     """It rolls out what is pending. Only this kind starts without an operator."""
     RETRY = "retry"
-    """`--machine` alone: it replaces the named successors, although their hooks or checks fail."""
+    """The parameter `repairMachines` alone: it replaces the named successors in spite of their hooks or checks."""
     REPAIR = "repair"
-    """`--repair`, with or without `--machine`: it removes only unavailable machines."""
+    """`--repair`, with or without `repairMachines`: it removes only unavailable machines."""
     REPLACE = "replace"
-    """`--replace`, with or without `--machine`: it replaces one named machine, and no other."""
+    """`--replace`, with or without `--data-exists-elsewhere`: it replaces one named machine, and no other."""
 
     @classmethod
     def of(cls, *, replaced_machine: str, repair: bool, machines: tuple[str, ...]) -> RunKind:
-        """Return the kind of a run with these values of `--replace`, `--repair` and `--machine`."""
+        """Return the kind of a run with these values of `replaceMachine`, `repair` and `repairMachines`."""
         if replaced_machine:
             return cls.REPLACE
         if repair:

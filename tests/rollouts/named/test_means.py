@@ -195,6 +195,23 @@ def test_outdated_worker_that_is_down_gets_the_new_spec_only_if_it_is_marked():
     assert [is_up_to_date(world, name) for name in ("a-4", "a-5")] == [True, False]
 
 
+@pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
+def test_worker_of_a_pool_that_never_booted_gets_the_corrected_spec_beside_the_others(flaw):
+    world = Outage({"a": 1, "b": 0})
+    world.add_unbootable("b", 2, flaw)
+    world.mark("b-2")
+    assert (replace(world, "b-2").exit, world.removed, is_up_to_date(world, "b-3")) == (0, ["b-2"], True)
+
+
+def test_member_that_never_booted_gets_a_go_ahead_because_its_provider_would_not_remove_it():
+    world = Outage({"a": 1})
+    world.git.commit("cp", bad=("cp", "no-node"))
+    world.run(seconds=900)
+    world.git.revert("cp")
+    world.cluster.advance(30)
+    assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-1", "cp-4"], {"cp-4"})
+
+
 def test_member_and_worker_that_are_down_together_go_in_two_runs():
     world = Outage({"a": 2})
     world.git.commit("cp", "a")
@@ -219,6 +236,24 @@ def test_lost_hosts_are_scaled_away_one_by_one_after_the_printed_annotation():
         assert run.exit == 0
         assert says(run.sentence, name, "no successor") is True
     assert (world.removed, go_aheads(world)) == (lost, set())
+
+
+def test_lost_host_is_scaled_away_during_an_upgrade_in_which_no_worker_is_created():
+    world = Outage({"a": 3}, strict=True)
+    for pool in ("cp", "a"):
+        world.cluster.change_pool_spec(pool, version=NEW)
+    world.lose_hosts("a-2")
+    world.mark("a-2")
+    world.cluster.change_pool_spec("a", replicas=2)
+    assert (replace(world, "a-2").exit, world.removed, go_aheads(world)) == (0, ["a-2"], set())
+
+
+def test_broken_member_is_scaled_away():
+    world = Outage({"a": 1}, control_planes=4)
+    world.fail("cp-4")
+    world.mark("cp-4")
+    world.cluster.change_pool_spec("cp", replicas=3)
+    assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-4"], set())
 
 
 def test_scale_down_of_a_control_plane_takes_only_the_named_member():

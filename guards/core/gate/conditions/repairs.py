@@ -157,7 +157,7 @@ def _machine_choice_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[
     A worker's permit only lowers a MachineSet's replicas, and the controller picks the Machine.
 
     Suppose that w-1 and w-2 are down together. Either may hold the last copy of some data, so neither goes until the
-    operator names one, with `--machine w-1`. If the controller could pick w-2 instead, the permit is withheld until the
+    operator names w-1 in `repairMachines`. If the controller could pick w-2 instead, the permit is withheld until the
     operator gives w-1 the `delete-machine` annotation.
     """
     repairable = repair_candidates(poll, pool, removal)

@@ -9,7 +9,7 @@ Replicated storage survives the loss of one machine. But some data may exist onl
 4. It was down while a Machine started that no run has recorded, and that may be the successor of a wiped one.
 5. It was already down when the Lease began, so that nothing rules out the other cases (`damage.record_found_down`).
 
-Until such a machine recovers, a run removes it only if an operator names it with `--machine`.
+Until such a machine recovers, a run removes it only if an operator says that its data exists elsewhere.
 
 Becoming Ready does not end this protection at once, because a failing host can come back briefly. The machine must stay
 available for `RECOVERY_PERIOD`.

@@ -7,7 +7,7 @@ There is no dead end in watch mode, or while a permit can be granted. A run that
 a queued one pass and a repair run have rules of their own. For any other, these cases are tried in order:
 
 1. The operator has asked for a retry that is impossible. A retry replaces a faulty successor once more. The operator
-   names it with `--machine` (the parameter `repair_machines`) in a run that is not a repair run.
+   names it in the parameter `repairMachines` alone. A run with `--replace` has refusals of its own.
 2. The next pool is blocked by a rule that waiting cannot satisfy.
 3. Workers are missing until the control plane is upgraded, and this run does not cover the control plane.
 4. The run waits for the replacement of a failed machine, which only another run may permit.
@@ -152,7 +152,7 @@ def _waits_for_repair(poll: Poll, next_plan: PoolGatePlan | None, pool: Pool, re
 
 
 def check_retry_names(poll: Poll) -> Iterator[Finding]:
-    """Refuse the run if `--machine` names a machine that cannot be retried.
+    """Refuse the run if `repairMachines` names a machine that cannot be retried.
 
     If the name were ignored, the run would continue the rollout and wipe healthy machines instead.
     """
@@ -167,7 +167,7 @@ def check_retry_names(poll: Poll) -> Iterator[Finding]:
 
 
 def _find_impossible_retry(poll: Poll) -> Finding | None:
-    """Return why the run can retry none of the successors that `--machine` names, or None if it can.
+    """Return why the run can retry none of the successors that `repairMachines` names, or None if it can.
 
     The result is also None while a machine is unavailable, because the order of the removals may still change.
     """
