@@ -88,10 +88,10 @@ spec:
       description: Remove only unavailable machines, even if more are down than the budget allows. Implies acknowledge.
       value: "false"
     - name: repairMachines
-      description: Comma-separated Machines whose data exists elsewhere. With repair, they may be removed while another machine is down. Without it, an outdated successor is retried although its hook or a check fails. Implies acknowledge.
+      description: Comma-separated Machines whose data exists elsewhere. With replaceMachine, it stands for --data-exists-elsewhere. With repair, they may be removed while another machine is down. Alone, it retries an outdated successor although its hook or a check fails. Implies acknowledge.
       value: ""
     - name: replaceMachine
-      description: "Replace this Machine and no other, whatever the schedule is. It takes `submit`, which deletes the Machine with your credentials."
+      description: "Replace this Machine and no other, whatever the schedule is. Unless Cluster API removes it, that takes `submit`, which deletes it with your credentials."
       value: ""
   activeDeadlineSeconds: 1500
   securityContext:
