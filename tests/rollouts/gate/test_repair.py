@@ -7,6 +7,7 @@ from guards.simulator import METAL, faults
 from guards.simulator.rehearsals.fault import hang_on_first_boot
 from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, NEW, Cluster, W
+from tests.support.rollouts.replacing import replace_machine
 from tests.support.simulator import permit_edits
 
 
@@ -30,7 +31,7 @@ def test_run_replaces_a_down_machine_first_if_that_machine_uses_up_the_unavailab
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", [W[1:], W], ids=len)
-def test_run_refused_because_too_many_machines_are_down_offers_a_repair_run_instead_of_an_override(down):
+def test_run_refused_because_too_many_machines_are_down_offers_replace_instead_of_an_override(down):
     cluster = Cluster("w")
     for name in down:
         faults.not_ready(cluster, name)
@@ -38,7 +39,7 @@ def test_run_refused_because_too_many_machines_are_down_offers_a_repair_run_inst
     run = cluster.run()
     run.refused("G2")
     assert "gate open" not in run.sentence
-    assert f"--repair {' '.join(f'--machine {name}' for name in down)}" in run.sentence
+    assert f"--replace {down[0]} --data-exists-elsewhere" in run.sentence
     assert cluster.run(repair="true", repairMachines=",".join(down)).exit == 0
     assert (cluster.removed, cluster.judge.peak) == (down, len(down))
 
@@ -225,14 +226,14 @@ def test_run_logs_the_command_that_annotates_a_broken_control_plane_machine_for_
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
-def test_control_plane_machine_that_never_booted_must_be_deleted_by_hand_even_after_the_spec_is_fixed(fix):
+def test_control_plane_machine_that_never_booted_needs_replace_even_after_the_spec_is_fixed(fix):
     cluster = corrected("cp", fix, boot=NEVER)
     run = cluster.run()
     assert run.exit == 4
     for text in (run.sentence, run.logged("manual-delete").splitlines()[0]):
-        assert "delete machines.cluster.x-k8s.io cp-4" in text
-        assert "etcd" in text
-    cluster.after(60, faults.delete, cluster, "cp-4")
+        assert "--replace cp-4" in text
+        assert "delete machines" not in text
+    assert replace_machine(cluster, "cp-4").exit == 0
     cluster.run(acknowledge="true").succeeded()
     assert cluster.judge.peak == 1
 
@@ -305,14 +306,14 @@ def test_run_fails_without_removing_a_broken_worker_that_cannot_be_recreated_yet
 
 
 @pytest.mark.thorough
-def test_run_asks_the_operator_to_delete_a_powered_off_control_plane_machine():
+def test_run_asks_the_operator_to_replace_a_powered_off_control_plane_machine():
     cluster = Cluster("cp")
     faults.cut_power(cluster, "cp-2")
     cluster.advance(720)
     cluster.after(100, faults.delete, cluster, "cp-2")
     run = cluster.run()
     run.succeeded()
-    assert "delete machines.cluster.x-k8s.io cp-2" in run.logged("manual-delete")
+    assert "--replace cp-2" in run.logged("manual-delete")
 
 
 @pytest.mark.thorough

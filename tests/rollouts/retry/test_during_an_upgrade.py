@@ -19,7 +19,7 @@ def test_worker_is_retried_without_reverting_the_control_planes_version():
     (retry,) = retries(world)
     assert CREATES in retry.text
     assert "revert the control plane" not in retry.text
-    world.take(commands_in(retry.text)[-1]).succeeded()
+    assert world.take(commands_in(retry.text)[-1]).exit == 0
     assert world.removed == ["a-1", "a-3"]
     world.run("--acknowledge").succeeded()
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]

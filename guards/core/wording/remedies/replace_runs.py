@@ -13,6 +13,7 @@ from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.conditions.removal_checks import needs_word
 from guards.core.gate.machines.accounting import scale_down_needs_permit
 from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS, runs_talos
+from guards.core.gate.machines.health import DOWN_AFTER
 from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.named import named_pool, uses_permit
 from guards.core.gate.machines.removals import holds_no_data
@@ -161,7 +162,10 @@ def _simulate(poll: Poll, machine: Machine, *, has_word: bool) -> Poll:
     vouched_for = (machine.name,) if has_word else ()
     if (gate := poll.snapshot.gate) and gate.permits:  # the present run revokes them when it ends
         poll = replace(poll, snapshot=replace(poll.snapshot, gate=replace(gate, permits=())))
-    run_poll = simulate_next_run(poll, RunKind.REPLACE, machine=machine.name, vouched_for=vouched_for)
+    # The run waits for `repairAfter` by itself, if it must.
+    run_poll = simulate_next_run(
+        poll, RunKind.REPLACE, machine=machine.name, vouched_for=vouched_for, repair_after=DOWN_AFTER
+    )
     return replace(run_poll, run_state=note_named_machine(run_poll))
 
 

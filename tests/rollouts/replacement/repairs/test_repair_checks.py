@@ -31,7 +31,7 @@ def assert_held_and_paged(lab: Lab, name: str, **parameters: str) -> None:
     assert lab.grants == []
     assert run.exit is None
     assert lab.alerting is True
-    assert any(name in message.text and "gate open" in message.text for message in lab.urgent)
+    assert any(f"--replace {name} --data-exists-elsewhere" in message.text for message in lab.urgent)
 
 
 @both_pools

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab, scope_of
+from tests.system.cluster.gate.test_replace import replacing, store_talos_credential
 from tests.system.cluster.support.management import played_well
 
 pytestmark = pytest.mark.cluster("capi")
@@ -65,15 +66,20 @@ def test_control_plane_recovers_from_a_broken_machine_that_joined_etcd(new_lab: 
 
 @pytest.mark.deep
 @RECOVERIES
-def test_control_plane_recovers_once_an_operator_deletes_a_broken_machine_that_never_joined_etcd(
+def test_control_plane_recovers_once_an_operator_replaces_a_broken_machine_that_never_joined_etcd(
     new_lab: NewLab, revision: int
 ) -> None:
     lab = new_lab({CP: 3})
     broken = roll_out_a_broken_change(lab, CP, etcd="absent")
     lab.commit(revision, CP)
     run = lab.submit()
-    assert "etcd" in lab.printed(run, r".*\[manual-delete\].*")
-    lab.execute(lab.printed(run, rf"kubectl (-n \S+ )?delete machines.cluster.x-k8s.io {broken}( -n {lab.namespace})?"))
-    lab.finish(run)
+    assert f"--replace {broken}" in lab.printed(run, r".*\[manual-delete\].*")
+    lab.cli("stop")
+    lab.finish(run, 3, "stopped")
+    store_talos_credential(lab)
+    with replacing(lab, broken) as (command, replacement):
+        lab.finish(replacement)
+        assert command.wait() == 0
+    lab.finish(lab.submit())
     assert lab.seen.violations(exempt=[broken]) == []
     assert_recovered(lab, CP, revision, broken)

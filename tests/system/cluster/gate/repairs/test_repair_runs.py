@@ -29,6 +29,7 @@ def follow(lab: Lab, advice: str) -> Run:
         elif words[0] == "kubectl":
             lab.execute(step)
         elif words[0] == "submit":
+            words += ["--yes"] if "--replace" in words else []
             return Run(lab.management, lab.cli(*words, "-o", "name").strip().split("/")[-1], lab.namespace)
         else:
             lab.cli(*words, *(["--yes"] if words[:2] == ["gate", "skip"] else []))
