@@ -63,8 +63,14 @@ def stop_step(poll: Poll, text: str = "stop the run") -> Step:
 
 
 def submit(poll: Poll, *, scope: Scope | None = None, acknowledge: bool = False) -> AdvisedRun:
-    """Return another run, which has this run's scope and pools unless `scope` is given."""
+    """Return another run, which has this run's scope and pools unless `scope` is given.
+
+    A run with `--replace` keeps its word until the machine leaves, because the next one could be refused without it.
+    """
     parameters = poll.parameters
+    named = poll.snapshot.find_machine(parameters.replace_machine)
+    if named and not named.deleting_since and named.name in parameters.repair_machines:
+        return submit_replacement(poll, named.name, has_copy_elsewhere=True)
     if parameters.kind is not RunKind.REPAIR:
         parameters = parameters.with_scope(parameters.scope, poll.pool_names_to_advise)
     return _repeat(_plain_run(poll), parameters, scope, acknowledge=acknowledge)

@@ -190,7 +190,16 @@ def inspection_remedy(text: str, command: str) -> Remedy:
 def new_run_remedy(run: AdvisedRun | None, *first: Step, text: str = "", loss: Risk = Risk.NOTHING) -> Remedy:
     """Return a remedy that starts a run after the steps `first`. `text` is for a run that only a person starts."""
     start = None if text else Start.UNKNOWN
-    return Remedy(text or "start a run", run or "", loss=loss, first=first, purpose=Purpose.RUN, start=start)
+    remedy = Remedy(text or "start a run", run or "", loss=loss, first=first, purpose=Purpose.RUN, start=start)
+    return _with_true_loss(remedy)
+
+
+def _with_true_loss(remedy: Remedy) -> Remedy:
+    """Keep a run that repeats `--data-exists-elsewhere` from passing as harmless."""
+    if not (remedy.run and remedy.run.data_exists_elsewhere) or remedy.is_last_resort:
+        return remedy
+    text = f"if the data of {remedy.run.replaced_machine} still exists elsewhere, {remedy.text}"
+    return replace(remedy, text=text, loss=Risk.DATA)
 
 
 def continue_remedy(run: AdvisedRun, also: str = "") -> Remedy:
@@ -201,7 +210,7 @@ def continue_remedy(run: AdvisedRun, also: str = "") -> Remedy:
 
 def suggest_rerun(run: AdvisedRun | None, text: str = "start a run") -> Remedy:
     """Return the remedy that starts a run after the operator has applied one of the other remedies."""
-    return Remedy(text, run or "", loss=Risk.NOTHING, purpose=Purpose.RERUN, start=Start.UNKNOWN)
+    return _with_true_loss(Remedy(text, run or "", loss=Risk.NOTHING, purpose=Purpose.RERUN, start=Start.UNKNOWN))
 
 
 def multi_command_remedy(text: str, commands: Iterable[Action], purpose: Purpose = Purpose.FIX) -> Remedy:

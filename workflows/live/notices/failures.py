@@ -11,6 +11,7 @@ git. The advice depends on the first of these cases that applies:
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
@@ -133,7 +134,10 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     command = _diagnosis_command(situation, failure)
     name = last_named_machine(situation)
     if name and not any(remedy.ends_with_a_run or remedy.purpose is Purpose.RERUN for remedy in stored_remedies):
-        stored_remedies += (suggest_rerun(replace_run(situation, name), f"repeat the replacement of {name}"),)
+        had_word = bool(situation.run and situation.run.parameters.get("repairMachines"))
+        needs_word = had_word and situation.poll.snapshot.find_machine(name) is not None
+        again = replace(replace_run(situation, name), data_exists_elsewhere=needs_word)
+        stored_remedies += (suggest_rerun(again, f"repeat the replacement of {name}"),)
     if not can_submit(situation):
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:

@@ -42,7 +42,6 @@ from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import (
     Remedy,
-    Risk,
     continue_remedy,
     suggest_rerun,
 )
@@ -215,8 +214,8 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
     """
     same_run = commands.submit_named_machines(poll)
     if machine_to_delete(poll):  # the general remedies would be those for deleting it without a run
-        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        return replace(cause, remedies=(*cause.remedies, replace(suggest_rerun(same_run), loss=loss)))
+        repeat = suggest_rerun(same_run, "repeat the replacement once the cause is fixed")
+        return replace(cause, remedies=(*cause.remedies, repeat))
     suggestions = []
     for remedy in suggest_remedies(poll):
         only_repeats = remedy.actions == (same_run,) and not remedy.first
@@ -224,9 +223,7 @@ def _with_repair_remedies(poll: Poll, cause: Finding) -> Finding:
             suggestions.append(remedy)
     suggestions += _remedies_of_cause(cause)
     if not _outlasts_repair_run(cause):
-        loss = Risk.DATA if poll.parameters.repair_machines else Risk.NOTHING
-        repeat = suggest_rerun(same_run, f"repeat the {_run_kind(poll)} once the cause is fixed")
-        suggestions.append(replace(repeat, loss=loss))
+        suggestions.append(suggest_rerun(same_run, f"repeat the {_run_kind(poll)} once the cause is fixed"))
     return replace(cause, remedies=tuple(suggestions))
 
 

@@ -1,7 +1,6 @@
 """The remedies for a hook that has failed or cannot run."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.poll import Poll
@@ -9,18 +8,18 @@ from guards.core.rounds import HookRun, Round
 from guards.core.wording import commands
 from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.core.wording.remedies.skipping import skip_hooks_remedy
-from guards.shared.messages.remedies import Remedy, Risk, safe_remedy, suggest_rerun
+from guards.shared.messages.remedies import Remedy, safe_remedy, suggest_rerun
 from guards.shared.storage import Disks
 
 
 def after_hook_remedies(poll: Poll, round_: Round, hook_run: HookRun) -> tuple[Remedy, ...]:
     """Return the remedies for failed `afterMachine` hooks, which keep the replacement open."""
     fixes = hook_run.remedies or (_read_logs_remedy(poll), *_hook_order_remedies(poll, hook_run))
-    repeat = suggest_rerun(commands.submit(poll), "start a run, which repeats the hook")
+    again = commands.submit(poll)
     has_kept_disks = any(entry.disks is Disks.KEPT for entry in poll.parameters.storage)
     if has_kept_disks and round_.machine_name in poll.parameters.repair_machines:  # the step needs the word again
         again = commands.submit_replacement(poll, round_.machine_name, has_copy_elsewhere=True)
-        repeat = replace(repeat, action=again, loss=Risk.DATA)
+    repeat = suggest_rerun(again, "start a run, which repeats the hook")
     return (*fixes, repeat, *_retry_or_skip(poll, round_))
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab, scope_of
 from tests.system.cluster.gate.test_replace import replacing, store_talos_credential
-from tests.system.cluster.support.management import played_well
+from tests.system.cluster.support.management import ENDED, played_well
 
 pytestmark = pytest.mark.cluster("capi")
 RECOVERIES = pytest.mark.parametrize("revision", [0, 2], ids=["revert", "roll-forward"])
@@ -75,7 +75,7 @@ def test_control_plane_recovers_once_an_operator_replaces_a_broken_machine_that_
     run = lab.submit()
     assert f"--replace {broken}" in lab.printed(run, r".*\[manual-delete\].*")
     lab.cli("stop")
-    lab.finish(run, 3, "stopped")
+    lab.until(run, "the end of the run", lambda: run.phase in ENDED)
     store_talos_credential(lab)
     with replacing(lab, broken) as (command, replacement):
         lab.finish(replacement)
