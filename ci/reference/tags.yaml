@@ -99,7 +99,7 @@ permit:
     until the permit expires, or the backstop's next pass revokes it.
 quorum:
   means: Removing this control-plane machine could cost etcd its quorum. Usually another one is missing, unavailable or already permitted,
-    or etcd is not reported as healthy. `status`, `explain` and repair runs also use this tag when too many members are down already.
+    or etcd is not reported as healthy. Every message also begins with this tag when too many members are down already.
   do: Wait for the machine that the message names, or bring it back. **Do not delete a healthy control-plane Machine, or override the gate
     for one. If quorum is lost, do not delete, reset or reinstall the failed ones either, because their disks hold etcd's data.**
 recovery:
@@ -399,7 +399,9 @@ note:
 etcd-member:
   means: The control-plane machine that `submit --replace` has deleted is still a member of etcd. The member counts towards the quorum, so
     etcd tolerates one failure less, and admits no new member. No run removes another control-plane machine meanwhile.
-  do: Run the printed `talosctl etcd remove-member`, and then the printed `submit`. **Use the printed ID, because the successor can have the same name.**
+    The tag also marks the member of a Ready Talos machine that is dead, or stuck as a learner.
+  do: Repair or replace the machine of a faulty member. For a deleted machine, run the printed `talosctl etcd remove-member`, and then the printed `submit`.
+    **Use the printed ID, because the successor can have the same name.**
 quorum-hold:
   means: The provider holds a deletion, because too few other etcd members are healthy.
   do: Repair the other members. **Do not remove the hook's annotation, or the machine is wiped while etcd needs its vote.**

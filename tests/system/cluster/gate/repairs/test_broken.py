@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.system.cluster.gate.support.lab import CP, WEB, Lab, NewLab, scope_of
+from tests.system.cluster.gate.support.lab import CP, ENDED, WEB, Lab, NewLab, scope_of
 from tests.system.cluster.gate.test_replace import replacing, store_talos_credential
-from tests.system.cluster.support.management import ENDED, played_well
+from tests.system.cluster.support.management import played_well
 
 pytestmark = pytest.mark.cluster("capi")
 RECOVERIES = pytest.mark.parametrize("revision", [0, 2], ids=["revert", "roll-forward"])
