@@ -212,6 +212,15 @@ def test_member_that_never_booted_gets_a_go_ahead_because_its_provider_would_not
     assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-1", "cp-4"], {"cp-4"})
 
 
+@pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
+def test_failing_hook_of_another_replacement_waits_for_the_worker_that_is_down(fault):
+    world = reverted("cp", hooks=True)
+    world.fail("a-1", fault=fault)
+    replace(world, "a-1").refused("hook")
+    assert (world.removed, world.cluster.is_ready("a-3")) == (["cp-1", "a-1"], True)
+    assert replace(world, "cp-4").exit == 0
+
+
 def test_member_and_worker_that_are_down_together_go_in_two_runs():
     world = Outage({"a": 2})
     world.git.commit("cp", "a")

@@ -16,6 +16,7 @@ started or ended since the hook was called.
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TypeGuard
 
+from guards.core.gate.machines.named import is_named_replacement, is_vouched_for, machine_to_delete, started_replacement
 from guards.core.gate.machines.removals import is_retried, is_successor_to_go
 from guards.core.gate.machines.roster import is_node_in_service, update_marker
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY, is_failing_check
@@ -28,6 +29,7 @@ from guards.core.wording import commands
 from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.rules import look_up_rule
+from guards.shared.runs import RunKind
 from guards.shared.speed import replace
 
 
@@ -102,14 +104,26 @@ def are_after_hooks_due(poll: Poll, record: Replacement) -> bool:
 
 
 def defers_after_hooks(poll: Poll, record: Replacement) -> bool:
-    """Return whether the record's `afterMachine` hooks wait for another successor, because this one is to go.
+    """Return whether the record's `afterMachine` hooks wait for a replacement, because they may fail without it.
 
-    A user's hook may be all that guards the data, so it waits only in a retry. A `storage` entry has other guards.
+    That is the replacement of their own successor, or of a named machine that is down. A user's hook may be all that
+    guards the data, so it waits only with the user's word. A `storage` entry has other guards.
     """
     if not is_successor_to_go(poll, record):
-        return False
+        return not is_named_replacement(poll, record) and _awaits_given_up_machine(poll)
     storage_steps = {entry.name for entry in poll.parameters.storage}
     return is_retried(poll, record) or storage_steps >= {*configured_hooks(poll, record.pool_key, Phase.AFTER_MACHINE)}
+
+
+def _awaits_given_up_machine(poll: Poll) -> bool:
+    """Return whether the named machine was down, has the user's word, and has no successor that was Ready yet."""
+    parameters = poll.parameters
+    if parameters.kind is not RunKind.REPLACE or not (parameters.repair_machines and poll.is_repairing):
+        return False
+    if machine := machine_to_delete(poll):
+        return is_vouched_for(poll, machine)
+    own = started_replacement(poll)
+    return own is not None and not (own.gone_at and (own.is_scale_down or own.successor_was_ready))
 
 
 def has_finished_after_hooks(poll: Poll, record: Replacement, machine_name: str) -> bool:
