@@ -55,7 +55,8 @@ def describe_host_fate(poll: Poll, machine: Machine) -> tuple[str, ...]:
         steps.append(_bypass_provider_step(poll, machine))
     lines = [
         as_sentence(advice.fate),
-        "If the host is beyond repair, retire it before you go on, unless you have. A successor then needs a spare:",
+        "If the host is beyond repair and not retired yet, do this first, and repeat the command. A successor then "
+        "needs a spare host:",
     ]
     for number, step in enumerate(steps, start=1):
         lines.append(f"{number}. {as_sentence(step.text)}")

@@ -179,6 +179,23 @@ class TestBeforeTheRun:
         assert (result.exit_code, played.workflows()) == (2, [])
         assert "--yes" in result.stderr
 
+    @pytest.mark.parametrize("flags", [[], ["--dry-run=server"]])
+    def test_it_says_first_how_to_retire_the_host_of_a_dead_machine(
+        self, played: Played, monkeypatch: pytest.MonkeyPatch, flags: list[str]
+    ) -> None:
+        monkeypatch.setattr("workflows.terminal.confirm.is_interactive", lambda: True)
+        server = played.machines()[-1]["spec"]["providerID"].removeprefix("sidero://")
+        command = (
+            f"""kubectl patch server.metal.sidero.dev {server} --type merge -p '{{"spec":{{"accepted":false}}}}'"""
+        )
+
+        faults.cut_power(played.person, played.name)
+        played.person.advance(120)
+        result = played.replace("--data-exists-elsewhere", *flags, answer="n\n")
+        assert result.exit_code == (0 if flags else 3)
+        assert command in map(str.strip, result.output.splitlines())
+        assert played.deletes == []
+
     def test_server_dry_run_waits_for_nothing(self, played: Played) -> None:
         assert (played.replace("--dry-run=server", then=(played.go_ahead,)).exit_code, played.deletes) == (0, [])
 
