@@ -146,6 +146,8 @@ class Operator:
         run = self._cluster.active_run
         if " approve " in remedy.name:
             return bool(run and run.asks_approval)
+        if remedy.name.startswith("then ") and run:
+            return True
         if remedy.rank is Rank.ROUTINE:
             return not (remedy.name.startswith("argo resume") and self._disturber.under_way)
         if remedy.rank is Rank.RUN and run is None:
