@@ -220,7 +220,8 @@ class Operator:
 
     def _continue(self, printed: Printed) -> bool:
         self._then = self._then[1:]
-        return self.typist.type(printed, is_due=self._planned >= self._disturber.last_event)
+        granted = self._history.grants[-1].at if self._history.grants else 0  # the active run may have done the rest
+        return self.typist.type(printed, is_due=self._planned >= max(self._disturber.last_event, granted))
 
     def _in_steps(self, message: str) -> Iterator[Remedy]:
         """Yield each command. A remedy that scales a pool or gives something up is taken whole or not at all."""

@@ -130,6 +130,7 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
 @pytest.mark.parametrize(
     "seed",
     [
+        pytest.param(23, id="no repair run is advised for a scale-down that needs the word"),
         pytest.param(81, id="a failed hook needs no acknowledgement, although two pods ran"),
         pytest.param(152, id="a starting control-plane machine needs no repair"),
         pytest.param(304, id="a starting worker needs no repair when the budget is exceeded"),
@@ -150,6 +151,7 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         ),
         pytest.param(1895, id="machines fail after a run has written its message", marks=pytest.mark.deep),
         pytest.param(1944, id="an upgrade cycle offers no override while a successor may not work"),
+        pytest.param(50032, id="a scale-down warns that the pool's last worker is wiped next"),
     ],
 )
 def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:

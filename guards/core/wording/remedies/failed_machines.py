@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_down, never_had_a_node
-from guards.core.gate.machines.last_copies import hosts_keep_disks
+from guards.core.gate.machines.last_copies import down_machines_with_data, hosts_keep_disks
 from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.roster import pool_key_of
@@ -89,7 +89,9 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
         yield new_run_remedy(run, Step(f"{machine.name} waits for a host, so add one"))
 
         machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
-        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas:
+        # The scale-down then takes one of the machines with data that are down together, which a repair run refuses.
+        needs_word = run.kind is RunKind.REPAIR and len(down_machines_with_data(poll)) > 1
+        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas and not needs_word:
             warning = _wipe_warning(poll, pool, machine)
             risk = Risk.DATA if warning or hosts_keep_disks(poll) else Risk.NOTHING
             yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine, warning), loss=risk)
