@@ -328,17 +328,15 @@ def _repeat_run(workflow: Object, plain: AdvisedRun) -> AdvisedRun:
 
     replaced_machine = arguments.get("replaceMachine", "")
     machines = split_names(arguments.get("repairMachines", ""))
-    kind = RunKind.of(replaced_machine=replaced_machine, repair=arguments.get("repair") == "true", machines=machines)
-    if kind is RunKind.REPLACE:  # any other run would roll out a pending commit
-        return replace(plain, kind=kind, replaced_machine=replaced_machine)
+    if name := replaced_machine or next(iter(machines), ""):  # any other run would roll out a pending commit
+        return replace(plain, kind=RunKind.REPLACE, replaced_machine=name)
 
     pools = split_names(arguments.get("pools", ""))
     scope = arguments.get("scope", "")
     return replace(
         plain,
-        kind=kind,
+        kind=RunKind.REPAIR if arguments.get("repair") == "true" else RunKind.ORDINARY,
         scope=scope if scope in SCOPES and not pools else "",
         pools=pools,
-        machines=machines,
         acknowledge=arguments.get("acknowledge") == "true",
     )

@@ -173,7 +173,7 @@ def _compute_demand(snapshot: Snapshot, pool: Pool, inventory: Inventory, waiver
             hosted_names.add(machine.name)
 
     freed = []
-    faults = []
+    faults: list[HostFault] = []
     unidentified = []  # these have a host, but the inventory does not say which
     for machine in machines_to_replace(snapshot, pool):
         is_dead = may_have_dead_host(machine)
