@@ -52,6 +52,7 @@ def test_run_for_a_machine_that_is_down_ends_and_advises_only_the_word(state: st
     run.refused("check")
     assert "--replace w-2 --data-exists-elsewhere" in run.sentence
     assert not re.search("by-hand|delete machines|gate open", run.sentence)
+    assert "; next: repair " in run.sentence  # the same command helps only after that
 
 
 def test_printed_commands_replace_a_ready_worker_with_a_failed_disk() -> None:

@@ -37,7 +37,7 @@ LAST_WORKER = re.compile(r"wipes (\S+), the pool's last worker")
 HOST_AT_FAULT = re.compile(r"[Ii]f the host of (\S+) was at fault")
 REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
-AFTER_A_FIX = re.compile(r"\s*(Then |[Rr]epair \S+: )")
+AFTER_A_FIX = re.compile(r"\s*(Then|[Rr]epair) ")
 """The beginning of a remedy whose run is only for the time after a repair."""
 OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
 TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")

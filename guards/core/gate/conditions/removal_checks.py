@@ -34,7 +34,7 @@ from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
-from guards.shared.messages.remedies import Remedy, Risk
+from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.runs import RunKind
 from guards.shared.speed import replace
 from guards.shared.values import Ready
@@ -242,7 +242,9 @@ def _broken_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]
 
 def _named_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
     """Return the remedies for a named machine that is not broken, and that a failing check holds."""
-    if is_down(machine, poll) or _is_only_suspect(poll, machine):
+    if is_down(machine, poll):  # the run ends, and repeating it helps only after a repair
+        return safe_remedy("repair what the check reports"), word_remedy(poll, machine)
+    if _is_only_suspect(poll, machine):
         return (word_remedy(poll, machine),)
     remedies = [commands.explain_remedy(poll)]
     for record in _other_rebuilds(poll, machine):

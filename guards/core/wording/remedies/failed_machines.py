@@ -89,9 +89,10 @@ def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy
         yield new_run_remedy(run, Step(f"{machine.name} waits for a host, so add one"))
 
         machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
-        # The scale-down then takes one of the machines with data that are down together, which a repair run refuses.
-        needs_word = run.kind is RunKind.REPAIR and len(down_machines_with_data(poll)) > 1
-        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas and not needs_word:
+        # The scale-down would take a machine that may have a last copy, which a repair run refuses.
+        needs_word = recorded_last_copies(poll) or len(down_machines_with_data(poll)) > 1
+        is_refused = run.kind is RunKind.REPAIR and needs_word
+        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas and not is_refused:
             warning = _wipe_warning(poll, pool, machine)
             risk = Risk.DATA if warning or hosts_keep_disks(poll) else Risk.NOTHING
             yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine, warning), loss=risk)
