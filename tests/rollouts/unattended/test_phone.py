@@ -5,6 +5,7 @@ Update the golden file: UPDATE_GOLDEN=1 scripts/test tests/rollouts/unattended/t
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -82,7 +83,7 @@ class WithADaemonSet(WithAPhone, WithWorkloads):
 def assert_advice(texts, *, is_automatic):
     for text in texts:
         assert (PROMISE in text, DENIAL in text) == (is_automatic, not is_automatic), text
-        rollouts = [line for line in text.splitlines() if "capi-rollout submit" in line and "--replace" not in line]
+        rollouts = [each for each in re.findall(r"capi-rollout submit[^;\n]*", text) if "--replace" not in each]
         assert bool(rollouts) != is_automatic, text
 
 

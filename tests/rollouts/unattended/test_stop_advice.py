@@ -67,7 +67,8 @@ def test_retry_announces_only_itself(install, fix):
     site.live(PASS)
     retry = remedy_with(site, "--replace cp-4")
     site.phone.clear()
-    follow(site, retry)
+    follow(site, retry | {"command": ""})
+    site.submit(repairMachines="cp-4")
     settle(site)
     assert site.phone[0]["message"] == "This run retries cp-4, and keeps the stop."
     if fix == "revert":

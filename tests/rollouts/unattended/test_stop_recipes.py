@@ -40,7 +40,10 @@ def test_retry_of_a_control_plane_machine_finishes_the_rollout(install, fix):
     site.live(120)
     since = site.seconds
     follow(site, remedy_with(site, "--replace cp-4"))
-    assert settle(site).exit == 0
+    assert (settle(site).exit, site.removed) == (0, ["cp-1", "cp-4"])
+    if fix == "correction":
+        follow(site, remedy_with(site, " submit "))
+        assert settle(site).exit == 0
     assert site.removed == ["cp-1", "cp-4", *(["cp-2", "cp-3"] if fix == "correction" else [])]
     site.live(2 * PASS)
     assert (site.converged, pages(site, since)) == (True, [])

@@ -101,6 +101,7 @@ def _advise(poll: Poll, machine: Machine, preparation: Preparation, cause: str, 
     has_word = bool(run_poll.parameters.repair_machines)
     loss = assess_loss(poll, machine, has_word=has_word)
     if loss is Risk.DATA:
+        cause += "," if " and " in cause else ""
         cause += f" and {'its data' if machine.name in cause else f'the data of {machine.name}'} exists elsewhere"
     warning = _scale_down_warning(poll, preparation, machine) if preparation.scales_down else ""
     steps = [*preparation.steps(poll, warning), *([stop_run_step(poll)] if active else [])]

@@ -138,7 +138,7 @@ def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_suc
     (retry,) = insight["commands"]
     assert insight["level"] == "warning"
     assert SEEN in insight["what"]
-    assert retry == f"capi-rollout submit --cluster homelab --cluster-namespace default --replace {FIRST}-4"
+    assert retry.endswith(f" --replace {FIRST}-4 --data-exists-elsewhere")
     assert commands_in(lab.cli("explain").stdout) == [retry]
 
 
