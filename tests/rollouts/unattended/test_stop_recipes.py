@@ -83,10 +83,10 @@ def test_retry_after_a_stop_keeps_it_and_names_the_command_that_continues(instal
     retry = remedy_with(site, "--replace cp-4")
     assert "with the stopped change unless" in retry["text"]
     follow(site, retry)
-    assert "[stopped]" in settle(site).sentence
+    assert "stays held" in settle(site).sentence
     site.live(2 * PASS)
     assert site.removed == ["cp-1", "cp-4"]
-    type_in(site, site.messages[-1].commands[0])
+    follow(site, remedy_with(site, " submit "))
     assert (settle(site).exit, site.converged, pages(site, since)) == (0, True, [])
 
 
@@ -145,11 +145,12 @@ def test_repair_beside_an_active_run(install):
     faults.not_ready(site, "w-2")
     site.live(PASS / 2)
     since = site.seconds
-    repair = remedy_with(site, "--repair")
-    assert any(" stop " in step["command"] for step in repair["first"])
-    follow(site, repair)
-    assert "end the stop and continue the rollout" in settle(site).sentence
-    assert (sorted(site.removed[3:]), pages(site, since)) == (["w-1", "w-2"], [])
+    first = remedy_with(site, "--replace w-1 --data-exists-elsewhere")
+    assert any(" stop " in step["command"] for step in first["first"])
+    follow(site, first)
+    assert settle(site).exit == 0
+    follow(site, remedy_with(site, "--replace w-2 --data-exists-elsewhere"))
+    assert (settle(site).exit, site.removed[3:], pages(site, since)) == (0, ["w-1", "w-2"], [])
 
 
 def test_a_stop_in_the_middle_of_a_machine_pages(install):

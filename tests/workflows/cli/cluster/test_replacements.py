@@ -135,11 +135,11 @@ def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes
 def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_successor(lab: Enforced) -> None:
     fail_after_the_first_machine(lab, 75)
     (insight,) = insights(lab, "check")
-    (retry,) = insight["commands"]
+    retry, stop = insight["commands"]
     assert insight["level"] == "warning"
     assert SEEN in insight["what"]
     assert retry.endswith(f" --replace {FIRST}-4 --data-exists-elsewhere")
-    assert commands_in(lab.cli("explain").stdout) == [retry]
+    assert commands_in(lab.cli("explain").stdout) == [retry, stop, retry]  # for a bad spec, and for a bad host
 
 
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
