@@ -4,9 +4,10 @@ from collections.abc import Iterator
 
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
+from guards.core.gate.machines.health import is_down
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Pool
-from guards.core.poll import Poll, is_state_unknown
+from guards.core.poll import Poll, is_state_unknown, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
@@ -42,11 +43,17 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("override", "an operator has permitted it")
     if not poll.covers(pool) and not request.removal.is_for_health_check:
         # A failure repeats this remedy, and must not offer the spec that has failed to a pool that was left out.
-        remedies = () if pool in poll.unnamed_pools else (new_run_remedy(_submit_with(poll, pool)),)
+        is_no_remedy = pool in poll.unnamed_pools or _is_over_budget(poll, pool.scope)
+        remedies = () if is_no_remedy else (new_run_remedy(_submit_with(poll, pool)),)
         yield Finding("scope", "not in this run's scope", remedies=remedies)
     if poll.run_state.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
         start_again = new_run_remedy(commands.submit(poll))
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
+
+
+def _is_over_budget(poll: Poll, scope: Scope) -> bool:
+    """Return whether so many machines of the scope are down that an ordinary run for it would be refused."""
+    return sum(is_down(each, poll) for each in poll.snapshot.machines_in_scope(scope)) > max_unavailable_in(poll, scope)
 
 
 def _submit_with(poll: Poll, pool: Pool) -> AdvisedRun:
