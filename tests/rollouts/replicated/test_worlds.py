@@ -112,7 +112,7 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
         pytest.param(1017, id="empty worker behind the control plane's failing check", marks=pytest.mark.deep),
         pytest.param(1395, id="run printed by a repair run that had nothing to do"),
         pytest.param(1603, id="run printed by a run that timed out"),
-        pytest.param(1738, id="member that must be deleted by hand before the workers", marks=pytest.mark.deep),
+        pytest.param(1738, id="member that must go before the workers", marks=pytest.mark.deep),
         pytest.param(1850, id="pressure after an in-place update"),
     ],
 )

@@ -132,7 +132,7 @@ def _discards(action: Action, history: History, replacements: list[Replacement])
 def _overrides(action: Action, history: History, replacements: list[Replacement]) -> Iterator[Finding]:
     state = action.before
     for name in action.overrides:
-        excuse = _reason_to_ask(state.machines[name], state, replacements)
+        excuse = _reason_to_ask(state.machines[name], state)
         prepared = [each for each in history.hook_calls if (each.phase, each.machine) == (BEFORE, name) and each.ok]
         if not excuse and "[hook]" in action.message and len(prepared) > HOOK_REPEATS:
             excuse = "beforeMachine was repeated twice"
@@ -159,27 +159,17 @@ def _is_passed_over(name: str, state: State) -> bool:
     return any(not each.available and each.owner != successor.owner for each in state.members(successor.pool))
 
 
-def _reason_to_ask(machine: Machine, state: State, replacements: list[Replacement]) -> str:
-    """Return the rule that leaves the removal of this machine to a person. Empty if there is none."""
+def _reason_to_ask(machine: Machine, state: State) -> str:
+    """Return the rule that leaves the removal of this machine to a person. Empty if there is none.
+
+    A fault of the machine is none, because `--replace` takes a faulty machine.
+    """
     pool = state.pools[machine.pool]
-    scaled_away = not pool.control_plane and (len(state.members(pool.name)) > pool.replicas or not machine.has_host)
-    if not (machine.outdated or machine.available or scaled_away):
-        return "no controller asks to remove an up-to-date machine"
-    if pool.control_plane:
-        others_down = state.shortfall(pool.name) > (not machine.available)
-        if others_down or not machine.had_node or machine.down_since is not None:
-            return "quorum"
-        if not state.check_passes and any(
-            not each.can_create and state.shortfall(each.name) for each in state.pools.values()
-        ):
-            return "the check needs a worker that is created only after the control plane's upgrade"
-    # Beside a scale-up, there are more new machines than replacements, and any of them may be the added one.
-    own = [each for each in replacements if machine.name in each.candidates]
-    is_successor = bool(own) and all(len(each.candidates) <= len(own) for each in own)
-    never_ready = not machine.was_ready and machine.watched and is_successor
-    at_fault = not machine.available or state.source_broken
-    if not state.check_passes and machine.had_node and at_fault and not never_ready:
-        return "a failing check may guard the last copy"
-    if not (state.check_passes or machine.stores or any(each.is_open(state.at) for each in own)):
-        return "a machine without storage cannot be retried once its replacement has closed"
+    if not pool.control_plane:
+        return ""
+    if not (machine.available or _is_replaceable(machine, state)):
+        return "no run takes a broken member of a control plane that has too many"
+    waits_for_a_worker = any(not each.can_create and state.shortfall(each.name) for each in state.pools.values())
+    if waits_for_a_worker and not state.check_passes:
+        return "the check needs a worker that is created only after the control plane's upgrade"
     return ""

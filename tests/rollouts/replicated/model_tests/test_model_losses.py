@@ -18,7 +18,7 @@ def test_printed_command_must_not_wipe_the_last_copy_even_with_a_warning(has_hos
     script = Script()
     script.remove("w-1")
     script.machine("w-2", has_host=has_host, available=False)
-    script.remove("w-2", action=script.type("gate open", "w-2 can lose its data [check]", overrides=("w-2",)))
+    script.remove("w-2", action=script.type("gate open", "w-2 can lose its data [check]"))
     assert script.unsafe() == kinds
 
 

@@ -106,31 +106,25 @@ def test_closing_is_needed_only_if_an_older_machine_waits_for_the_failed_success
 @pytest.mark.parametrize(("removed", "kinds"), [("w-1", set()), ("w-3", {"command-does-more"})])
 def test_override_must_not_remove_another_working_machine(removed: str, kinds: set[str]) -> None:
     script = Script()
-    script.change(source_broken=True)
-    script.remove(removed, action=script.type("gate open --machine w-1", "next", overrides=("w-1",)))
+    script.remove(removed, action=script.type("gate open --machine w-1", "next"))
     assert script.unsafe() == kinds
 
 
-@pytest.mark.parametrize("reason", [None, "quorum", "check", "budget"])
-def test_override_is_needless_unless_a_rule_leaves_the_machine_to_a_person(reason: str | None) -> None:
+@pytest.mark.parametrize("outdated", [True, False])
+@pytest.mark.parametrize("target", ["cp-1", "w-1", "w-3"], ids=["member", "worker with data", "worker"])
+def test_override_of_a_faulty_machine_is_needless(target: str, outdated: bool) -> None:
     script = Script()
-    target = "cp-1" if reason == "quorum" else "w-1" if reason == "check" else "w-3"
-    script.machine(target, outdated=True)
+    script.machine(target, outdated=outdated)
     script.fail(target)
-    if reason == "budget":
-        script.machine("w-2", available=False)
     script.type("gate open", "next", overrides=(target,))
-    assert script.unsafe() == (set() if reason in ("quorum", "check") else {"needless-override"})
+    assert script.unsafe() == {"needless-override"}
 
 
-@pytest.mark.parametrize("way_out", [None, "scale-down", "lost host"])
-def test_override_of_an_up_to_date_worker_is_needless_if_it_can_be_scaled_away(way_out: str | None) -> None:
+def test_broken_member_of_a_control_plane_that_has_too_many_is_left_to_a_person() -> None:
     script = Script()
-    script.fail("w-3")
-    script.machine("w-3", outdated=False, has_host=way_out != "lost host")
-    script.pool("w", replicas=2 if way_out == "scale-down" else 3)
-    script.type("gate open", "next", overrides=("w-3",))
-    assert script.unsafe() == ({"needless-override"} if way_out else set())
+    script.create("cp-4")
+    script.type("kubectl delete", "next", overrides=("cp-4",))
+    assert script.unsafe() == set()
 
 
 def test_failing_check_is_no_reason_to_override_for_a_successor_that_was_never_ready() -> None:
