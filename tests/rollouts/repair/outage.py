@@ -154,6 +154,8 @@ class Outage(World):
     def take(self, printed: Printed, seconds: float = 3600) -> Workflow:
         """Take all steps of the remedy to which this command belongs. The last one must submit a run."""
         assert self.operator.carry_out(printed.remedy, printed.message)
+        if "for a minute" in printed.remedy:
+            self.cluster.advance(70)
         return self.type(commands_in(printed.remedy)[-1].command, seconds)
 
 

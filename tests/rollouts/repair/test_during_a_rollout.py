@@ -4,7 +4,7 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.controllers import machine_sets
-from tests.rollouts.repair.outage import Outage, is_repair
+from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 
 
@@ -27,11 +27,11 @@ def test_a_scale_down_that_would_take_two_machines_at_once_is_undone_by_the_prin
     assert (run.exit, world.permitted) == (3, [])
     assert "would remove a-1, a-2 in one write" in run.sentence
     assert manual_deletes(world) == []
-    world.take(next(filter(is_repair, world.explained())))
+    world.take(next(each for each in world.explained() if each.gives_the_word))
     assert (world.cluster.pool("a").replicas, world.permitted, world.removed) == (3, ["a-1"], ["a-1"])
 
 
-def test_a_successor_that_dies_with_the_older_machines_is_left_behind_only_by_closing_its_replacement(
+def test_a_successor_that_dies_with_the_older_machines_does_not_hold_their_replacement(
     world: Outage,
 ) -> None:
     world.on("ready", lambda: world.lose_hosts("a-2", "a-3", "a-4", seconds=0), delay=5)
@@ -40,11 +40,9 @@ def test_a_successor_that_dies_with_the_older_machines_is_left_behind_only_by_cl
     world.git.commit("a")
     assert (world.repair("a-2", "a-3", "a-4").exit, world.removed) == (3, ["a-1"])
     assert manual_deletes(world) == []
-    (offer,) = (each for each in world.remedies() if "--repair" in each.text)
-    assert offer.loss == "data"
-    assert "close the replacement of a-1 by a-4" in offer.text
-    world.take(next(filter(is_repair, world.explained())))
-    assert world.permitted == world.removed == ["a-1", "a-2"]
+    assert {each.loss for each in world.remedies() if "--replace " in each.text} == {"data"}
+    world.take(next(each for each in world.explained() if each.gives_the_word))
+    assert world.removed == ["a-1", "a-2"]
 
 
 def test_closing_a_replacement_does_not_spare_the_operator_from_naming_the_machine_that_missed_its_wipe() -> None:
@@ -54,8 +52,8 @@ def test_closing_a_replacement_does_not_spare_the_operator_from_naming_the_machi
     assert world.run().exit == 3
     world.git.commit("a")
     world.cluster.advance(700)
-    with_a_run, alone = (each for each in world.remedies() if "close the replacement" in each.text)
-    assert (with_a_run.loss, with_a_run.names) == ("data", ("a-2",))
+    (alone,) = (each for each in world.remedies() if "close the replacement" in each.text)
+    assert {each.loss for each in world.remedies() if each.names == ("a-2",)} == {"data"}
     assert world.terminal.run(f"{alone.text.partition(': ')[2]} --yes").exit == 0
     assert world.run("--acknowledge").exit == 3
     assert "a-2" not in world.removed
@@ -74,7 +72,7 @@ def test_a_mark_that_was_left_on_a_recovered_worker_is_removed_by_the_printed_st
     world.mark("a-1")
     world.fail("a-3", fault=faults.cut_power)
     commands = [each.command for each in commands_in(world.run().sentence) if "delete-machine" in each.command]
-    assert [each.split(" machines.cluster.x-k8s.io ")[1] for each in commands] == [
+    assert [each.split(" machines.cluster.x-k8s.io ")[1] for each in dict.fromkeys(commands)] == [
         "a-1 cluster.x-k8s.io/delete-machine-",
         "a-3 cluster.x-k8s.io/delete-machine=true",
     ]

@@ -187,14 +187,14 @@ def test_run_ends_when_it_waits_for_a_repair_that_only_the_next_run_may_permit()
     assert lab.removed == ["cp-1"]
 
 
-def test_refusal_for_two_failed_members_leads_to_the_steps_that_check_quorum():
+def test_refusal_for_two_failed_members_offers_only_to_bring_them_back():
     lab = Lab("cp", control_planes=5)
     for name in ("cp-1", "cp-2"):
         lab.break_node(name)
     refused = lab.run()
     refused.refused("G2")
-    assert refused.sentence.index("repair cp-1") < refused.sentence.index("etcd status")
-    assert "gate open" not in refused.sentence
+    assert "repair cp-1" in refused.sentence
+    assert [each for each in ("gate open", "delete machines", "--replace") if each in refused.sentence] == []
 
 
 def test_control_plane_machine_without_a_host_is_not_scaled_away():

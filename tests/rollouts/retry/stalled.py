@@ -38,7 +38,7 @@ def correct(world: Outage, *pools: str) -> None:
 
 def retries(world: Outage) -> list[Offered]:
     """Return the remedies of `explain` that name a machine for a run."""
-    return [each for each in world.remedies() if " submit " in each.text and "--replace" in each.text]
+    return [each for each in world.remedies() if " submit " in each.text and "--replace " in each.text]
 
 
 def continue_after_the_stop(world: Outage, retry: Workflow) -> Workflow:

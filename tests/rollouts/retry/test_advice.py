@@ -72,7 +72,7 @@ def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guar
     history = world.history
     texts = [each.text for each in (*history.log, *history.notices, *world.remedies())]
     assert set(re.findall(LETS_GO, "\n".join(texts))) == {successor.name}
-    assert world.take(next(each for each in world.explained() if "--replace" in each.command)).exit == 0
+    assert world.take(next(each for each in world.explained() if "--replace " in each.command)).exit == 0
     assert world.removed == [*before, successor.name]
     world.run("--acknowledge").succeeded()
 
