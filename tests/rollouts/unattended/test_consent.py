@@ -202,6 +202,22 @@ def test_word_does_not_cover_a_machine_that_dies_during_the_question(install):
     assert site.removed == []
 
 
+@pytest.mark.parametrize("returns", [False, True], ids=["dies", "returns"])
+def test_word_does_not_cover_a_successor_that_changes_its_state_during_the_question(install, returns):
+    site, name, flags = prepared(install, outdated_successor)
+    if returns:
+        faults.not_ready(site, name)
+        site.live(120)
+    change = recover if returns else faults.cut_power
+    submit(site, "--replace", name, *flags, during_prompt=lambda: (change(site, name), site.live(900)))
+    site.live(1200)
+    assert name not in site.removed
+
+    site.stop()
+    settle(site)
+    assert replaces(site, name, flags)  # it has been shown now
+
+
 def test_new_label_ends_nothing_and_explain_agrees(install):
     site, name, _ = prepared(install, surplus_worker)
     add_check(site, lambda: False)
