@@ -25,7 +25,7 @@ from guards.shared.messages.cli_hints import CEPH_CLUSTERS
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.rook import noout, operator, purge, successor
-from guards.storage.rook.evidence import Osd, find_removal_risk, parse_osd_map, read_osd_map
+from guards.storage.rook.evidence import Osd, find_other_down_osds, find_removal_risk, parse_osd_map, read_osd_map
 from guards.storage.rook.objects import (
     CEPH_CLUSTER,
     DEPLOYMENT,
@@ -84,10 +84,14 @@ def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     osd_map = read_osd_map(toolbox, recorded.fsid)
 
     is_kept = call.entry.disks is Disks.KEPT
-    # A Node with a failed disk goes although Ceph is unhealthy, and takes its working OSDs with it.
-    has_partly_failed = {osd.is_up for osd in osd_map.find_osds(recorded.osds)} == {True, False}
-    needs_evidence = not is_kept or (has_partly_failed and not call.hook_values.get(DATA_ELSEWHERE_INPUT))
     leaving_uuids = purge.leaving_osd_uuids(call, recorded)
+    # A faulty Node goes although Ceph is unhealthy, and takes its working OSDs with it.
+    own_osds = osd_map.find_osds(recorded.osds)
+    if call.hook_values.get(DATA_ELSEWHERE_INPUT):  # it covers no other machine's fault, which no check shows now
+        is_in_doubt = bool(find_other_down_osds(osd_map, leaving_uuids))
+    else:
+        is_in_doubt = not all(osd.is_up for osd in own_osds)
+    needs_evidence = not is_kept or (is_in_doubt and any(osd.is_up for osd in own_osds))
     if needs_evidence and (cause := find_removal_risk(toolbox, osd_map, leaving_uuids, call.sleep)):
         raise Refused(
             f"Node {call.hook_values['node']} must not be {'removed' if is_kept else 'wiped'}: {cause}. "

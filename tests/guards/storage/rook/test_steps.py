@@ -405,6 +405,18 @@ def test_node_with_a_failed_and_a_working_disk_goes_only_with_enough_copies_on_t
     assert steps.prepare(with_the_word(ceph), record), "kept disks are not destroyed"
 
 
+@pytest.mark.parametrize("has_failed_disk", [False, True])
+def test_word_takes_no_working_kept_osd_away_while_that_of_another_node_is_down(ceph, has_failed_disk) -> None:
+    record = with_a_working_disk(ceph)
+    ceph.osds[0]["up"] = int(not has_failed_disk)
+    ceph.osds[1]["up"] = 0
+    with pytest.raises(Refused, match=r"osd\.1 of another machine is down"):
+        steps.prepare(with_the_word(ceph), record)
+
+    ceph.osds[0]["up"] = ceph.osds[3]["up"] = 0
+    assert steps.prepare(with_the_word(ceph), record), "two dead hosts must not wait for each other"
+
+
 def test_only_the_kept_osd_that_has_not_returned_is_purged_and_rook_looks_at_its_new_disk(ceph: Scripted) -> None:
     record = with_a_working_disk(ceph)
     assert ceph.applied(steps.discard(with_the_word(ceph), record)) == [PURGE]
