@@ -174,6 +174,25 @@ def test_ready_worker_stays_if_the_storage_has_failed_on_another(lab):
     assert any("not proven" in page.text and WORD in page.text for page in lab.urgent)
 
 
+def test_word_for_a_ready_worker_does_not_wipe_what_a_later_disk_failure_has_made_a_last_copy(lab):
+    lab.linstor.fail("w-4")  # the check fails from the start, so the word postpones it
+    lab.seconds_of[BEFORE] = 120
+    lab.after(90, lab.linstor.fail, "w-1")
+    replace_machine(lab, "w-2", 900, **ENTRY, repairMachines="w-2")
+    assert (len(lab.called(BEFORE)), lab.grants) == (1, [])
+    assert any("[last-copy]" in page.text and "apps/data-1" in page.text for page in lab.urgent)
+
+
+def test_word_beside_an_open_replacement_does_not_wipe_the_copy_that_it_waits_for(lab):
+    lab.linstor.sync = lambda: None
+    lab.change_pool_spec("w", config="v2")
+    lab.roll(HOUR / 2)
+    lab.stop_run()
+    kill(lab, "w-2")
+    run = replace_machine(lab, "w-2", 900, **ENTRY, repairMachines="w-2")
+    assert (lab.removed, "apps/data-1" in run.logged("last-copy")) == (["w-1"], True), run.log
+
+
 def test_run_waits_quietly_until_the_storage_can_have_noticed(lab):
     faults.not_ready(lab, "w-2")
     lab.at(150, lambda: lab.linstor.fail("w-2"))
