@@ -195,7 +195,8 @@ def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_
     world = World(replace(SMALL, rebuild=2000))
     world.cluster.checks.clear()
     world.roll_out()
-    assert {finding.kind for finding in violations(world.history)} == {"last-copy", "overlap", "early-success"}
+    kinds = {finding.kind for finding in violations(world.history)}
+    assert kinds == {"last-copy", "overlap", "early-success", "unfinished"}
 
 
 @pytest.mark.thorough
