@@ -218,6 +218,8 @@ def test_command_for_a_missing_secret_has_the_keys_that_the_hook_reads(keys: Any
         ({"scope": "all", "acknowledge": "false"}, ""),
         ({"scope": "workers", "pools": "a,b"}, " --pool a --pool b"),
         ({"replaceMachine": "w-1"}, " --replace w-1"),
+        ({"repairMachines": "w-1"}, " --replace w-1"),
+        ({"repair": "true"}, " --repair"),
         ({"scope": "$(reboot)"}, ""),
         ({}, ""),
     ],
