@@ -137,10 +137,13 @@ class Operator:
         self._recorder.observe()
 
     def _ends_a_loop(self, remedy: Remedy) -> bool:
-        """Return whether the remedy skips a hook that has failed three times in a row. No other run would help."""
+        """Return whether the remedy gets past a hook that has failed three times in a row. No rerun would help."""
         calls = [each for each in self._cluster.calls if each.phase == AFTER][-3:]
-        broken = len(calls) == 3 and not any(each.ok for each in calls) and self._cluster.active_run is None
-        return broken and " --hooks-of " in remedy.name
+        if len(calls) < 3 or any(each.ok for each in calls) or self._cluster.active_run:
+            return False
+        successor = self._cluster.machine(calls[-1].values["successor"])
+        replaces_the_cause = successor and not stores(successor) and names(remedy.name, f"--replace {successor.name}")
+        return " --hooks-of " in remedy.name or bool(replaces_the_cause)
 
     def _is_time_for(self, remedy: Remedy) -> bool:
         run = self._cluster.active_run
@@ -253,12 +256,14 @@ class Operator:
                 yield Remedy(Rank.NAME, f"the manual: {text}", text, partial(self._follow_the_manual, text))
 
     def _gets_a_spare(self, name: str) -> bool:
+        """The manual warns against retiring a worker with data if the others lack room, or the gate lets it go."""
         machine, scenario = self._history.states[-1].machines[name], self._cluster.scenario
         slots = sum(self._cluster.pool(pool).replicas for pool in scenario.storage_pools)
-        is_needed = machine.pool not in scenario.workers or (
-            machine.pool in scenario.storage_pools and slots <= scenario.copies
+        has_data = scenario.copies > 0 and machine.pool in scenario.storage_pools
+        may_retire = machine.pool in scenario.workers and (
+            not has_data or (scenario.strict and slots > scenario.copies)
         )
-        return machine.defect is Defect.LOST and (scenario.has_spare or is_needed)
+        return machine.defect is Defect.LOST and (scenario.has_spare or not may_retire)
 
     def _add_spare(self, name: str) -> bool:
         self._spares.add(name)

@@ -40,6 +40,13 @@ def test_each_fault_outside_a_rollout_is_fixed_without_an_override(fault: str, p
     assert not any(action.overrides or action.closed for action in history.actions)
 
 
+def test_worker_whose_host_is_lost_is_retired_by_a_permit_if_there_is_no_spare() -> None:
+    world = assert_no_violation(at_rest("host-lost-for-good", has_spare=False, strict=True))
+    [departure] = world.history.departures
+    assert departure.permit
+    assert world.cluster.pool("a").replicas == 2
+
+
 @pytest.mark.parametrize("seed", seeds(0, 8, 300))
 def test_random_hardware_faults_end_in_a_working_cluster(seed: int) -> None:
     assert_no_violation(draw(FIRST_HARDWARE_SEED + seed))
