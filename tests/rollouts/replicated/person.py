@@ -28,6 +28,7 @@ from tests.support.simulator import extra_faults
 
 SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
+MINUTE = 60.0
 UNDO = "revert or correct a commit"
 BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
@@ -66,6 +67,8 @@ class Operator:
         """The `stop` and `submit` with which the last remedy ends."""
         self._planned = 0.0
         """When the last remedy was read, or -1 if the steps in `_then` are not from the product's output."""
+        self._taken_down = -MINUTE
+        """When a remedy last had a machine taken down, which must last for a minute before its run."""
         self._spares: set[str] = set()
         """The machines for whose lost host a spare has been added."""
         self._scale_later: dict[str, int] = {}
@@ -149,6 +152,8 @@ class Operator:
         run = self._cluster.active_run
         if " approve " in remedy.name:
             return bool(run and run.asks_approval)
+        if remedy.name.startswith("then ") and self._cluster.seconds < self._taken_down + MINUTE:
+            return False
         if remedy.name.startswith("then ") and run:
             return True
         if remedy.rank is Rank.ROUTINE:
@@ -401,6 +406,7 @@ class Operator:
             self._undo(pool)
         for name in TAKE_DOWN.findall(remedy):
             faults.not_ready(self._cluster, name)
+            self._taken_down = self._cluster.seconds
             self._did(f"stops the kubelet of {name}")
 
     def _is_lost(self, name: str) -> bool:
