@@ -35,6 +35,7 @@ LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")
 LAST_WORKER = re.compile(r"wipes (\S+), the pool's last worker")
+AT_FAULT = re.compile(r"[Ii]f the spec or the host of (\S+) is at fault")
 HOST_AT_FAULT = re.compile(r"[Ii]f the host of (\S+) was at fault")
 REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
@@ -360,11 +361,12 @@ class Operator:
             return False
         if not self._fits_the_specs(remedy) or self.typist.needs(LAST_WORKER.findall(remedy)):
             return False
-        if AFTER_A_FIX.match(remedy) and not self._is_fixed:
+        if (AFTER_A_FIX.match(remedy) and not self._is_fixed) or any(map(self._is_sound, AT_FAULT.findall(remedy))):
             return False
         pool, replicas = (cluster.pool(scale[1]), int(scale[2])) if scale else (None, 0)
         machines = self._history.states[-1].machines.values()
         shape = *((each.name, each.available) for each in machines), *(each.replicas for each in cluster.pools())
+        shape += (self._disturber.last_event,)
         if (remedy, shape) in self._attempts or (scale and replicas == pool.replicas):
             return False
         self._attempts.add((remedy, shape))
@@ -380,6 +382,10 @@ class Operator:
             self._scale(pool, replicas)
         self._then, self._planned = runs, cluster.seconds
         return True
+
+    def _is_sound(self, name: str) -> bool:
+        machine = self._history.states[-1].machines.get(name)
+        return machine is not None and machine.available and not (machine.faulted or machine.bad_spec)
 
     def _fits_the_specs(self, remedy: str) -> bool:
         """Return whether the spec that the remedy blames is bad, and any that it keeps or restores is good."""

@@ -63,12 +63,13 @@ def is_broken(machine: Machine, at: float, history: History) -> bool:
 def _passed_until_it_failed(machine: Machine, history: History) -> bool:
     """Return whether the check passed until the machine failed.
 
-    No copy was missing at that time, and none had been offline for long enough for the check to report it.
+    No other copy was missing at that time, and none had been offline for long enough for the check to report it.
     """
     if (failed := machine.down_since) is None:
         return False
     states = history.between(failed - history.settings.source_lag - CHECK_INTERVAL - EVIDENCE_AGE, failed)
-    complete = all(copy.complete for volume in states[-1].volumes for copy in volume)
+    copies = (copy for volume in states[-1].volumes for copy in volume)
+    complete = all(copy.lost_with in (None, machine.name) for copy in copies)
     return complete and any(state.storage_healthy and not state.source_broken for state in states)
 
 
