@@ -43,6 +43,7 @@ def leave_a_file_system(host: Host) -> None:
 def test_host_that_dies_with_its_disk_is_replaced_by_one_command(rook: Rook) -> None:
     lab, original = rook.lab, rook.osds()
     lab.guard("{kind: rook, disks: wiped, grace: 30s}")
+    assert lab.shell(SUBMIT).wait() == 0  # as the backstop would, it records that no machine was down before
     dead = rook.nodes_of("mgr")[0]  # the worst one to lose
     rook.hosts.changes += [(wipe, rename)]
     with rook.written_to() as objects:
