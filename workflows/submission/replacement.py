@@ -125,10 +125,11 @@ def _describe(poll: Poll, means: Means) -> Iterator[str]:
     yield from _describe_annotations(poll, means)
     yield from _describe_word(poll, machine)
     yield from describe_host_fate(poll, machine)
+    when = "the run allows it" if poll.parameters.repair_machines else "the run's checks and hooks have passed"
     if means.uses_permit:
-        yield "Cluster API deletes it once the run's checks and hooks have passed, even if you interrupt this command."
+        yield f"Cluster API deletes it once {when}, even if you interrupt this command."
     else:
-        yield "This command deletes it once the run's checks and hooks have passed, so keep it running until then."
+        yield f"This command deletes it once {when}, so keep it running until then."
     yield "It stays if another machine fails or leaves before that, or if its successor's spec changes."
 
 

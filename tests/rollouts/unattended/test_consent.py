@@ -5,10 +5,11 @@ from unittest.mock import patch
 
 import pytest
 
+from guards.shared.messages.remedies import Risk
 from guards.shared.naming import ATTENDED_UNTIL, DELETE_MACHINE, SHOWN
 from guards.simulator import faults
 from tests.rollouts.replicated.terminal import Terminal
-from tests.rollouts.unattended.recipes import add_check, cli, settle, start
+from tests.rollouts.unattended.recipes import add_check, cli, remedies, settle, start
 from tests.support.simulator import strict
 from tests.support.simulator.extra_faults import recover
 
@@ -274,3 +275,30 @@ def test_empty_name_keeps_the_stop(install, flags):
     site.stop()
     count = len(site.runs)
     assert (submit(site, *flags).exit, len(site.runs)) == (2, count)
+
+
+def test_question_says_whose_spec_is_outdated_and_promises_no_checks_that_the_word_postpones(install):
+    site, name, flags = prepared(install, outdated_successor)
+    text = submit(site, "--replace", name, *flags).text
+    assert f"new spec of MachineDeployment w, unlike {name} (" in text
+    assert ("even if checks fail" in text, "checks and hooks have passed" in text) == (True, False)
+
+
+def test_command_that_gave_up_at_a_failing_check_is_not_simply_advised_again(install):
+    site = install("continue", workers={"w": 3})
+    add_check(site, lambda: bool(site.removed))
+    submit(site, "--replace", "w-2", "--timeout", "2m")
+    assert "it was held by check storage" in settle(site).sentence
+    again, word = remedies(site)
+    assert ("nce the checks pass" in again["text"], WORD in again["command"]) == (True, False)
+    assert (word["command"].endswith(f"--replace w-2 {WORD}"), word["loss"]) == (True, Risk.DATA)
+    assert replaces(site, "w-2", (WORD,))
+
+
+def test_explain_says_once_that_each_dead_worker_is_not_ready(install):
+    site = install("continue", workers={"w": 3})
+    faults.cut_power(site, "w-1")
+    dead_worker(site)
+    details = json.loads(cli(site, "explain -o json"))["details"]
+    assert not {"w-1 is not Ready", "w-3 is not Ready"} & set(details)
+    assert any(line.startswith("w-1, w-3 are not Ready: ") for line in details)

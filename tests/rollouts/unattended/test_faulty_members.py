@@ -25,6 +25,7 @@ def test_explain_blames_no_talos_machine_without_evidence_but_says_how_to_find_i
     etcd_faults.demote_to_learner(site, "cp-2")
     site.live(900)
     assert "learner" in cli(site, "explain")
+    assert "Find the faulty etcd member" in cli(site, "explain")
     commands = [remedy["command"] for remedy in remedies(site)]
     assert any(command.endswith("etcd status") for command in commands)
     assert not any("submit" in command for command in commands)

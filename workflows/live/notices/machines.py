@@ -136,11 +136,13 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     has_failed = _has_failed(situation, machine)
     was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN or has_failed
     if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
-        summary = headline = f"{machine.name} is {Phase.NOT_READY}"
+        headline = f"{machine.name} is {Phase.NOT_READY}"
+        details: tuple[str, ...] = ()  # the lines about the machines say the same, with the reason
     else:
         comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
         summary = f"{machine.name} is {delay}"
         headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
+        details = (summary,)
 
     impact = "The remaining machines are waiting for it."
     stall_remedies: tuple[Remedy, ...] = ()
@@ -162,7 +164,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
         since=phase_started_at(machine),
         impact=impact,
         headline=headline,
-        details=(summary,),
+        details=details,
         commands=commands,
         remedies=(*stall_remedies, inspection),
     )

@@ -162,5 +162,5 @@ def describe_successor(poll: Poll) -> str:
     if old_set := means.old_set:
         return f"its successor gets the old spec of MachineSet {old_set.name}, and stays outdated ({changes})"
     if changes:
-        return f"its successor gets the new spec of {pool} ({changes})"
+        return f"its successor gets the new spec of {pool}, unlike {means.machine.name} ({changes})"
     return f"its successor gets the present spec of {pool}"

@@ -8,13 +8,18 @@ from dataclasses import replace
 
 from guards.core.gate.conditions.means import choose_means, with_annotation_remedy
 from guards.core.gate.conditions.named_machine import replace_refusals
+from guards.core.gate.conditions.removal_checks import needs_word
 from guards.core.gate.machines.accounting import usable_permits
-from guards.core.gate.machines.named import has_unused_go_ahead, is_deserted
+from guards.core.gate.machines.named import has_unused_go_ahead, is_deserted, machine_to_delete
+from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
 from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll
 from guards.core.undone import describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import commands
+from guards.core.wording.phrases import join_truncated
+from guards.core.wording.remedies.replace_runs import replace_remedies
+from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import new_run_remedy
 
 
@@ -28,7 +33,25 @@ def unreplaced_finding(poll: Poll) -> Finding | None:
     cause = _reason_to_end(poll)
     if cause is None or usable_permits(poll) or has_running_hooks(poll):
         return None
+    if cause.rule == "go-ahead":
+        cause = _with_failing_checks(poll, cause)
     return replace(cause, text="; ".join((cause.text, *describe_unused_preparations(poll.run_state.preparations))))
+
+
+def _with_failing_checks(poll: Poll, cause: Finding) -> Finding:
+    """Add that a check holds the machine, because the same command would then only wait again."""
+    machine = machine_to_delete(poll)
+    if machine is None or poll.parameters.repair_machines:
+        return cause
+    checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
+    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
+    failing = [check for check, wait in waits.items() if wait and is_failing_check(wait)]
+    if not failing or not needs_word(poll, machine, failing):
+        return cause
+    names = join_truncated(f"check {check.name}" for check in failing)
+    again = [replace(remedy, text=f"once the checks pass, {remedy.text}") for remedy in cause.remedies]
+    with_word = replace_remedies(poll, machine, f"the checks fail only because of {machine.name}", active=False)
+    return replace(cause, text=f"{cause.text}; it was held by {names}", remedies=(*again, *with_word))
 
 
 def _reason_to_end(poll: Poll) -> Finding | None:

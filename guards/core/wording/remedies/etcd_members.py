@@ -40,8 +40,8 @@ def _describe(poll: Poll, pool: Pool, *, active: bool) -> Finding:
     faults = [(machine, fault) for machine in machines if (fault := _fault_of(poll, pool, machine))]
     if len(faults) != 1:
         text = "etcd is unhealthy although its machines are Ready: a member may be dead, or stuck as a learner"
-        find = inspection_remedy("find that member, and repair it or give its Machine to `submit --replace`", status)
-        return Finding("etcd-member", text, remedies=(find,))
+        advice = "find the faulty etcd member, and repair it or give its Machine to `submit --replace`"
+        return Finding("etcd-member", text, remedies=(inspection_remedy(advice, status),))
 
     ((machine, fault),) = faults
     remedies = [inspection_remedy(f"repair etcd on {machine.name}", status)]
