@@ -265,7 +265,7 @@ def test_question_for_a_dead_outdated_worker_names_both_specs_and_the_fate_of_it
     name, _ = dead_worker(site)
     with patch("workflows.submission.workflow.submit", lambda _, __, body, dry_run: body):
         text = submit(site, "--replace", name, "--dry-run", "server").text
-    assert ("old spec" in text, f"{name} {DELETE_MACHINE}=true" in text, "retire it" in text) == (True, True, True)
+    assert ("old spec" in text, f"{name} {DELETE_MACHINE}=true" in text, "beyond repair" in text) == (True, True, True)
 
 
 @pytest.mark.parametrize("flags", [("--machine", ""), ("--replace", ""), ("--replace", " ", WORD), ("--pool", "")])
