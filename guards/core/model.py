@@ -253,6 +253,7 @@ class Pool:
     machine_sets: tuple[MachineSet, ...] = ()  # of a MachineDeployment, oldest first
     template_fingerprint: str = ""  # of a MachineDeployment's fields that trigger a rollout when they change
     etcd_healthy: bool = False  # as a control plane's provider reports it
+    etcd_unhealthy_since: datetime | None = None  # on Talos, where a Machine stays Ready without its member
     blocked_reason: str = ""  # why the controller says it cannot create or remove the next Machine; for messages only
     provider: str = ""  # of a control plane, as in the `controlPlaneProvider` setting; empty for workers
     provider_doubt: str = ""  # why it is unclear which provider runs a control plane

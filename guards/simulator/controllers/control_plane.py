@@ -179,6 +179,8 @@ def write_status(world: ClusterState, pool: PoolRecord, machines: list[MachineRe
         "etcd": is_etcd_healthy(world, machines) and world.workload_reachable,
         **extra_fields,
     }
+    is_etcd_unchanged = pool.status.get("etcd") == status["etcd"]
+    status["etcd_changed_at"] = pool.status["etcd_changed_at"] if is_etcd_unchanged else world.wall_clock()
     if has_outdated or "rolling" in pool.status:  # the condition is absent until the first rollout
         status["rolling"] = has_outdated
         is_unchanged = pool.status.get("rolling") == has_outdated

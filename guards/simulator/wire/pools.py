@@ -66,10 +66,11 @@ def _control_plane_status(record: PoolRecord) -> Object:
     if not controller_status:
         return {}
 
-    is_etcd_healthy = controller_status["etcd"]
+    is_etcd_healthy, etcd_since = controller_status["etcd"], controller_status["etcd_changed_at"]
+    assert isinstance(etcd_since, datetime)
     conditions = [
         v1beta1_condition("Available", "True", since),
-        v1beta1_condition("EtcdClusterHealthyCondition", str(is_etcd_healthy), since, "EtcdClusterUnhealthy"),
+        v1beta1_condition("EtcdClusterHealthyCondition", str(is_etcd_healthy), etcd_since, "EtcdClusterUnhealthy"),
         v1beta1_condition("MachinesCreated", "True", since),
     ]
     if "rolling" in controller_status:  # the condition is absent until the first rollout

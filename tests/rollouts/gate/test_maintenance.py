@@ -6,6 +6,7 @@ from guards.shared.naming import DELETE_MACHINE, PAUSED_ANNOTATION, SKIP_REMEDIA
 from guards.simulator import faults
 from tests.rollouts.retry.stalled import retries, reverted
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, Lab
+from tests.support.rollouts.replacing import replace_machine
 from tests.support.rollouts.watched import WatchedRun
 from tests.support.simulator import extra_faults
 
@@ -138,15 +139,13 @@ def test_repair_run_neither_removes_a_marked_machine_by_name_nor_advises_that(na
     assert [words for words in ("delete machine", "gate open", DELETE_MACHINE) if words in run.sentence] == []
 
 
-def test_repair_run_replaces_the_broken_peer_of_a_marked_machine():
+def test_broken_peer_of_a_marked_machine_is_replaced_by_name():
     lab = Lab("w")
     mark(lab, "w-1")
     lab.break_node("w-1")
     lab.break_node("w-2")
-    refused = lab.run(repair="true", repairMachines="w-2")
-    assert f"annotate machines.cluster.x-k8s.io w-2 {DELETE_MACHINE}=true" in refused.sentence
-    faults.annotate_machine(lab, "w-2", DELETE_MACHINE)
-    lab.run(repair="true", repairMachines="w-2")
+    assert "--replace w-2 --data-exists-elsewhere" in lab.run(repair="true").sentence
+    replace_machine(lab, "w-2", 3600, repairMachines="w-2")
     assert lab.removed == ["w-2"]
 
 

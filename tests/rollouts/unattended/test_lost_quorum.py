@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from guards.simulator import faults
+from guards.simulator import etcd_faults, faults
 from tests.rollouts.unattended.installation import Installation
 from tests.rollouts.unattended.recipes import cli, pages, settle, start
 
@@ -51,3 +51,16 @@ def test_one_dead_member_is_no_lost_quorum():
     faults.cut_power(site, "cp-1")
     site.live(900)
     assert "lost quorum" not in cli(site, "explain")
+
+
+@pytest.mark.parametrize("had_dead_member", [True, False])
+def test_api_that_goes_away_is_a_lost_quorum_if_a_ready_machine_had_no_member(had_dead_member):
+    site = Installation()
+    if had_dead_member:
+        etcd_faults.stop_etcd(site, "cp-2")
+    site.live(1200)
+    faults.cut_workload_api(site)
+    site.live(600)
+    assert ("lost quorum" in cli(site, "explain")) is had_dead_member
+    if had_dead_member:
+        assert_named(cli(site, "submit --replace=cp-2 --yes"))

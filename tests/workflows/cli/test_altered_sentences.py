@@ -165,7 +165,7 @@ def stopped_after_a_failure(lab: Enforced) -> None:
 
 SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     two_workers_down: {"nothing", "data"},
-    member_down: {"nothing", "data", "quorum"},
+    member_down: {"nothing", "data"},
     lost_quorum: {"nothing"},
     timeout_in_the_lease: {"nothing"},
     on_hold: {"nothing"},

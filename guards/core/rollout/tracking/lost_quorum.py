@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from guards.core.gate.machines.accounting import gate_of
+from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import ready_condition_age, spec_applied_at
 from guards.core.gate.machines.quorum import quorum_size
 from guards.core.gate.machines.roster import is_departing
@@ -36,7 +37,8 @@ _UNKNOWN_HEALTH_GRACE = timedelta(seconds=60)
 
 After one failed connection to etcd, the kubeadm provider reports the health of every member as unknown.
 """
-
+_OUTAGE_DETECTION_TIME = timedelta(minutes=3)
+"""How much earlier than Cluster API the provider may notice one and the same outage."""
 
 ENDPOINT_CAUSE = "the new control-plane machines may not serve the API's endpoint or VIP"
 ENDPOINT_REMEDY = safe_remedy(
@@ -96,7 +98,7 @@ def find_lost_quorum(poll: Poll) -> LostQuorum | None:
         return None  # conditions in Cluster API's old format are not read, so the machines' health is unknown
 
     down_members = [machine for machine in members if _is_member_down(machine, poll)]
-    alive_count = len(members) - len(down_members)
+    alive_count = len(members) - (len(down_members) or int(_was_unhealthy_before_the_outage(poll)))
     voting_count = alive_count + _count_still_voting(down_members, poll)
     spare_votes = voting_count - quorum_size(len(members))
 
@@ -108,6 +110,16 @@ def find_lost_quorum(poll: Poll) -> LostQuorum | None:
         reason = "the workload cluster's API went away while etcd could not spare another member"
         return _describe_loss(poll, suspects=members, reason=reason)
     return None
+
+
+def _was_unhealthy_before_the_outage(poll: Poll) -> bool:
+    """Return whether etcd was unhealthy while the API still answered. A Ready machine had then lost its member."""
+    cluster = poll.snapshot.cluster
+    lost_at = cluster.remote_connection_since
+    if cluster.remote_connection_status is not Ready.FALSE or lost_at is None:
+        return False
+    times = (pool.etcd_unhealthy_since for pool in poll.snapshot.pools if pool.replicas >= MIN_CONTROL_PLANE_REPLICAS)
+    return any(since + _OUTAGE_DETECTION_TIME < lost_at for since in times if since)
 
 
 def _count_still_voting(down_members: list[Machine], poll: Poll) -> int:

@@ -51,6 +51,7 @@ class ControlPlaneState:
     version: str
     infrastructure: Reference  # the template of the control plane's machines
     etcd_healthy: bool = False
+    etcd_unhealthy_since: datetime | None = None  # only if the Machines do not report their own members
     health_problems: tuple[str, ...] = ()  # one message for each health condition that reports a problem
     blocked_reason: str = ""  # why the provider says that it cannot create or remove a Machine
     config: Fingerprints | None = None  # the wanted bootstrap configuration; None if the adapter does not compare it

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from guards.kube.access import TALOS_CONFIG, TALOS_CONFIG_TEMPLATE, TALOS_CONTROL_PLANE, Kind
 from guards.kube.capi.conditions import MAX_REASON_CHARS, control_plane_blocked_reason, get_condition
@@ -53,6 +54,7 @@ class TalosAdapter(Adapter):
             version=require_str(control_plane, *self.version_path),
             infrastructure=parse_reference(control_plane, *self.infrastructure_path),
             etcd_healthy=_is_etcd_healthy(control_plane),
+            etcd_unhealthy_since=_etcd_unhealthy_since(control_plane),
             health_problems=tuple(_health_problems(control_plane)),
             blocked_reason=control_plane_blocked_reason(control_plane),
             config=config,
@@ -128,6 +130,11 @@ def _is_etcd_healthy(control_plane: Object) -> bool:
         if health.is_present:
             statuses.add(health.status)
     return statuses == {Ready.TRUE}
+
+
+def _etcd_unhealthy_since(control_plane: Object) -> datetime | None:
+    conditions = (get_condition(control_plane, _CONDITIONS_PATH, name) for name in _ETCD_CONDITIONS)
+    return next((each.last_transition_at for each in conditions if each.status is Ready.FALSE), None)
 
 
 def _health_problems(control_plane: Object) -> Iterator[str]:
