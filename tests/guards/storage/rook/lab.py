@@ -185,15 +185,10 @@ class Lab:
     def numbers(self, node: str) -> list[int]:
         return [int(each.name.rpartition("-")[2]) for each in self.deployments(node)]
 
-    def stop(self, node: str) -> None:
-        for number in self.numbers(node):
+    def stop(self, node: str, *numbers: int) -> None:
+        for number in numbers or self.numbers(node):
             self.ceph.signal(f"osd.{number}")
             self._replicas(f"rook-ceph-osd-{number}", 0)
-
-    def fail_disk(self, number: int) -> None:
-        self.ceph.signal(f"osd.{number}")
-        self._replicas(f"rook-ceph-osd-{number}", 0)
-        self.ceph.wipe(number)
 
     def start(self, node: str, *numbers: int) -> None:
         for number in numbers or self.numbers(node):

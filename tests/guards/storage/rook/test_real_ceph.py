@@ -134,10 +134,12 @@ def test_dead_one_of_three_hosts_is_proven_purged_and_rebuilt(tmp_path: Path, is
 def test_failed_one_of_two_kept_disks_is_purged_only_with_the_word(tmp_path: Path) -> None:
     with healthy_lab(tmp_path, Disks.KEPT, "aabc") as lab, lab.writing():
         (failed, good), everything = lab.numbers("a"), lab.osds()
-        lab.fail_disk(failed)
+        lab.stop("a", failed)
+        lab.ceph.wipe(failed)
         wait_for("peering", lambda: any("undersized" in each for each in lab.states()))
         prepared = lab.before("a")
-        lab.replace("a", "a", wipe=False)
+        lab.stop("a", good)
+        lab.succeed("a", "a", wipe=False)
         lab.start("a", good)
         assert "has not returned" in lab.after("a", "a", prepared, attempts=3).text
         assert lab.osds().keys() == everything.keys()
@@ -148,7 +150,6 @@ def test_failed_one_of_two_kept_disks_is_purged_only_with_the_word(tmp_path: Pat
         lab.provision("a")
         assert lab.after("a", "a", prepared, **word).ok
         assert flagged(lab) == set()
-        lab.ceph(f"osd unset-group noout {host('a')}")  # Rook's own
         lab.settle()
 
 
