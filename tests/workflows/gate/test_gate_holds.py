@@ -30,7 +30,7 @@ def open_gate(lab: Enforced, machine: str) -> int:
 
 
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (extra_faults.pressure, 60)])
-def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_check_blocks(
+def test_faulty_machine_under_a_failing_check_is_advised_replace_and_an_override_still_works(
     lab: Enforced, fault, minutes: int
 ) -> None:
     extra_faults.add_lease(lab.person)
@@ -38,7 +38,10 @@ def test_suggested_gate_open_command_unblocks_a_removal_that_a_failing_health_ch
     *healthy, down = lab.outdated(FIRST)
     fault(lab.person, down)
     assert supervise(lab, minutes) is None
-    follow_advice(lab, "check")
+    advice = lab.cli("explain").stdout
+    assert (f"--replace {down} --data-exists-elsewhere" in advice, " gate open " in advice) == (True, False)
+    assert open_gate(lab, down) == 0
+    lab.person.advance(HOURS)
     assert lab.outdated(FIRST) == healthy
 
 
