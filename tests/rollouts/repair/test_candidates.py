@@ -49,7 +49,7 @@ def test_no_permit_while_the_controller_could_pick_a_broken_machine_that_is_not_
     world.git.commit("a")
     world.fail("a-2", "a-3")
     run = world.repair("a-3", seconds=900)
-    assert ("a-3",) in [each.machines for each in printed_by(run)]
+    assert any("--data-exists-elsewhere" in each.command for each in printed_by(run))
     assert world.permitted == []
 
 

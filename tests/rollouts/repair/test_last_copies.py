@@ -11,7 +11,7 @@ from guards.simulator import faults
 from guards.simulator.controllers import machine_status
 from guards.simulator.records import Node
 from tests.rollouts.explaining import WithAnOperator
-from tests.rollouts.repair.outage import REPAIR_AFTER, Outage, is_repair
+from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
 from tests.support.rollouts.harness import pages
 from tests.support.rollouts.lab import Lab
 from tests.support.simulator import extra_faults
@@ -246,7 +246,7 @@ def test_it_goes_by_name_once_its_flapping_host_is_switched_off():
     extra_faults.recover(world.cluster, "a-2")
     world.cluster.advance(100)
     world.fail("a-2", fault=faults.cut_power, seconds=700)
-    run = world.take(next(filter(is_repair, world.explained())))
+    run = world.take(next(each for each in world.explained() if "--replace a-2" in each.command))
     assert (run.exit, world.removed) == (0, ["a-1", "a-2"])
 
 
@@ -531,10 +531,10 @@ def test_it_needs_a_name_if_another_was_deleted_by_hand_while_it_was_down(has_ro
     world.git.commit("a")
     refused = world.run(flag)
     refused.refused("repair")
-    assert "a-2" not in world.permitted
+    assert "a-2" not in {*world.permitted, *world.removed}
 
     world.take(next(each for each in world.explained() if "a-2" in each.machines))
-    assert "a-2" in world.permitted
+    assert "a-2" in world.removed
 
 
 def test_machine_that_fails_long_after_a_deletion_by_hand_needs_no_name():
@@ -582,7 +582,7 @@ def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_
     refused.refused("repair")
 
     world.take(next(each for each in world.explained() if "a-2" in each.machines))
-    assert "a-2" in world.permitted
+    assert "a-2" in world.removed
 
 
 @pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
