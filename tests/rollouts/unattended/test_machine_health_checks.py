@@ -423,7 +423,9 @@ def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending
 def test_failed_run_names_the_hold_without_a_backstop(install):
     site = with_dead_successor(install, starts=None)
     site.live(HOUR)
-    assert any(REPLACE in page for page in held_pages(site))
+    (page,) = held_pages(site)
+    assert (REPLACE in page, "capi-rollout explain" in page) == (False, True)  # w-4 had only just failed
+    assert cli(site, "explain").count(REPLACE) == 1
 
 
 def test_worker_is_kept_after_the_replacement_has_closed(install):

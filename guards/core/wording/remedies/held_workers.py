@@ -126,7 +126,7 @@ def _finding(poll: Poll, machine: Machine, text: str, *last_resorts: Remedy, act
     first_step = f"see why {machine.name} has failed" if is_available(machine) else f"bring {machine.name} back"
     remedies = (
         inspection_remedy(first_step, commands.describe_machines(poll, machine)),
-        *give_up_remedies(poll, machine, f"you give up {machine.name}", active=active),
+        *give_up_remedies(poll, machine, active=active),
         *last_resorts,
     )
     return Finding("held-worker", text, subject=f"Machine {machine.name}", remedies=remedies, key=machine.uid)
