@@ -102,7 +102,7 @@ def assert_advises_only(pool, *texts):
     for text in texts:
         commands = re.findall(r"capi-rollout submit(?: --[a-z-]+(?: [a-z][\w-]*)?)*", text)
         assert commands, text
-        assert all(re.findall(r"--pool (\w+)", command) == [pool] for command in commands), text
+        assert all(re.findall(r"--(?:pool|replace) (\w+)", command) == [pool] for command in commands), text
 
 
 def test_a_spec_that_fails_in_the_named_pool_is_offered_to_no_other(install):
