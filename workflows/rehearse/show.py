@@ -265,6 +265,8 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
     rules_seen = set(_ROUTINE_RULES if rehearsal.enforce else ())
     if timedelta(0) < rehearsal.sync_period <= _ROUTINE_BACK_OFF:
         rules_seen.add("back-off")
+    if rehearsal.exit != 0:
+        rules_seen.add("deadlock")  # the result has the same cause and remedies
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
