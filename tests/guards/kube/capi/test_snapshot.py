@@ -16,7 +16,6 @@ from guards.kube.capi.templates import template_fingerprint
 from guards.parameters import Scope, parse_required_conditions
 from guards.shared.values import Ready, Reference
 from tests.support.kube.wire import (
-    CREATED,
     cluster,
     conditions,
     control_plane,
@@ -153,7 +152,7 @@ def test_all_fields_of_the_control_plane_and_worker_pools_are_parsed_into_the_sn
             strategy=Strategy("RollingUpdate", 0, None),
             paused_object_names=("TalosControlPlane homelab-cp",),
             health_problems=("EtcdClusterHealthy is False: Unhealthy",),
-            etcd_unhealthy_since=datetime.fromisoformat(CREATED),
+            etcd_unhealthy_since=CREATED,
             provider="talos",
             api_version="v1alpha3",
             backs_off=False,
