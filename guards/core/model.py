@@ -463,6 +463,9 @@ class Snapshot(Memoizing):
     def machines_in_scope(self, scope: Scope) -> tuple[Machine, ...]:
         return self._by_scope.get(scope, ())
 
+    def pool_of(self, machine: Machine) -> Pool | None:
+        return next((pool for pool in self.pools if machine in self.machines_in_pool(pool)), None)
+
     def machines_in_pool(self, pool: Pool) -> tuple[Machine, ...]:
         return self._by_pool.get((pool.scope, pool.name), ())
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.means import Means, annotation_remedy, choose_means
-from guards.core.gate.conditions.named_machine import describe_successor, replace_refusals, replacements_in_the_way
+from guards.core.gate.conditions.named_machine import describe_successor, other_rebuilds, replace_refusals
 from guards.core.gate.conditions.shown import record_shown
 from guards.core.gate.machines.last_copies import down_machines_with_data, hosts_keep_disks
 from guards.core.model import Machine
@@ -150,7 +150,7 @@ def _describe_word(poll: Poll, machine: Machine | None) -> Iterator[str]:
         yield _CHECKS
         if others := [other for other in down_machines_with_data(poll) if other is not machine]:
             yield f"{names_with_verb(others)} down too, so do not count on a copy there."
-        if not is_available(machine) and (records := replacements_in_the_way(poll, machine)):
+        if machine.scope is Scope.WORKERS and not is_available(machine) and (records := other_rebuilds(poll, machine)):
             yield f"If it stays down, it goes although {records[0]} is open, whose copies may still be missing."
     if hosts_keep_disks(poll):
         yield "Copies on its kept disks that do not come back are discarded."

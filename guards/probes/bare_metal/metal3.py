@@ -41,10 +41,7 @@ from guards.shared.values import Ready, Reference
 _MAX_REASON_CHARS = 60
 _DETACHED = "baremetalhost.metal3.io/detached"
 _EXCLUDING_ANNOTATIONS = (METAL3_PAUSED, "capm3.metal3.io/unhealthy", "capi.metal3.io/unhealthy")
-_PAUSED_WITH_CLUSTER = (
-    METAL3_PAUSED,
-    "metal3.io/capm3",
-)  # what Metal3 sets while the Cluster is paused
+_PAUSED_WITH_CLUSTER = (METAL3_PAUSED, "metal3.io/capm3")  # what Metal3 sets while the Cluster is paused
 _UNCLAIMED_HOST_STATES = {
     "available": HostState.FREE,
     "ready": HostState.FREE,

@@ -27,7 +27,6 @@ from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
 from guards.shared.runs import RunKind
 
@@ -127,9 +126,9 @@ def _last_copy_refusals(poll: Poll, machine: Machine) -> Iterator[Finding]:
         yield Finding("repair", reason, remedies=remedies, key=LAST_COPY_KEY)
 
 
-def replacements_in_the_way(poll: Poll, machine: Machine) -> list[Replacement]:
-    """Return the begun replacements that may wait for this worker's copies, and that the word lets it pass."""
-    records = other_replacements(poll, [machine]) if machine.scope is Scope.WORKERS else []
+def other_rebuilds(poll: Poll, machine: Machine) -> list[Replacement]:
+    """Return the begun replacements of other machines, whose copies may still be rebuilding."""
+    records = other_replacements(poll, [machine])
     return [record for record in records if record.removal_started_at and record.successor_name != machine.name]
 
 

@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.dead_workers import TIME_TO_PROVE, copy_proof_waits, needs_proof, word_remedy
+from guards.core.gate.conditions.named_machine import other_rebuilds
 from guards.core.gate.conditions.upgrade_cycle import describe_upgrade_cycle, upgrade_cycle_remedies
 from guards.core.gate.machines.consent import has_word
 from guards.core.gate.machines.health import is_down, is_named, never_had_a_node
@@ -103,8 +104,7 @@ def _checks_replaced_by_word(poll: Poll, pool: Pool, removal: Removal) -> list[C
     checks = []
     if is_named_retry(poll, pool, removal) and not _removes_checked_successor(poll, removal):
         checks += checks_for_pools(poll, [record.pool_key for record in retried_records(poll)])
-    has_current_word = is_vouched_for(poll, machine) and has_word(poll, machine)
-    if has_current_word and (removal.takes_only_unavailable or _is_only_suspect(poll, machine)):
+    if is_vouched_for(poll, machine) and (removal.takes_only_unavailable or _is_only_suspect(poll, machine)):
         checks += [check for check in poll.parameters.checks if not _has_passed_despite(poll, check, machine)]
     return checks
 
@@ -120,12 +120,7 @@ def _has_passed_despite(poll: Poll, check: Check, machine: Machine) -> bool:
 
 def _is_only_suspect(poll: Poll, machine: Machine) -> bool:
     """Return whether no other machine is unavailable, and no copies of another may still be rebuilding."""
-    return not any(describe_other_outages(poll, machine)) and not _other_rebuilds(poll, machine)
-
-
-def _other_rebuilds(poll: Poll, machine: Machine) -> list[Replacement]:
-    records = other_replacements(poll, [machine])
-    return [record for record in records if record.removal_started_at and record.successor_name != machine.name]
+    return not any(describe_other_outages(poll, machine)) and not other_rebuilds(poll, machine)
 
 
 def _removes_checked_successor(poll: Poll, removal: Removal) -> bool:
@@ -247,7 +242,7 @@ def _named_machine_remedies(poll: Poll, machine: Machine) -> tuple[Remedy, ...]:
     if _is_only_suspect(poll, machine):
         return (word_remedy(poll, machine),)
     remedies = [commands.explain_remedy(poll)]
-    for record in _other_rebuilds(poll, machine):
+    for record in other_rebuilds(poll, machine):
         text = f"if only {machine.name} makes the check fail, {commands.describe_closing(record)}"
         remedies.append(Remedy(text, commands.close_replacement(poll, record), Risk.DATA))
     return tuple(remedies)

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.consent import has_word, is_later
-from guards.core.gate.machines.health import due_machines, is_down
+from guards.core.gate.machines.health import due_machines, is_down, is_named
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.model import Machine, MachineSet, Pool, Snapshot
@@ -113,14 +113,13 @@ def has_unused_go_ahead(poll: Poll) -> bool:
 
 def is_given_up(poll: Poll, removal: Removal) -> bool:
     """Return whether the removal takes the named machine, which is dead, and whose data is said to exist elsewhere."""
-    has_word = all(is_vouched_for(poll, machine) for machine in removal.machines)
-    return poll.parameters.kind is RunKind.REPLACE and has_word and removal.loss is Loss.BROKEN
+    are_vouched_for = all(is_vouched_for(poll, machine) for machine in removal.machines)
+    return poll.parameters.kind is RunKind.REPLACE and are_vouched_for and removal.loss is Loss.BROKEN
 
 
 def is_vouched_for(poll: Poll, broken: Machine) -> bool:
     """Return whether `--replace` has the word for it, given after it had failed. No earlier word passes a check."""
-    is_named = broken.name == poll.parameters.replace_machine
-    return is_named and has_word(poll, broken) and not is_later(poll, broken.ready_since)
+    return is_named(broken, poll) and has_word(poll, broken) and not is_later(poll, broken.ready_since)
 
 
 def is_on_delete(pool: Pool) -> bool:

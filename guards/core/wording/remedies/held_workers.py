@@ -62,7 +62,7 @@ def _machines_needing_permits(poll: Poll) -> Iterator[tuple[Pool | None, Machine
     snapshot = poll.snapshot
     for machine in snapshot.machines:
         if machine.remediation_requested_at or machine.is_kubelet_unresponsive:
-            pool = next((pool for pool in snapshot.pools if machine in snapshot.machines_in_pool(pool)), None)
+            pool = snapshot.pool_of(machine)
             if needs_permit(poll, pool, machine) and not machine.maintenance_annotations:
                 yield pool, machine
 

@@ -138,7 +138,7 @@ def _stuck_member(machine: Machine, cause: str, remedies: list[Remedy]) -> Findi
 
 def give_up_remedies(poll: Poll, machine: Machine, cause: str = "", *, active: bool) -> list[Remedy]:
     """Return `replace_remedies`, or a manual delete for a machine that no run can ever take."""
-    pool = next((pool for pool in poll.snapshot.pools if machine in poll.snapshot.machines_in_pool(pool)), None)
+    pool = poll.snapshot.pool_of(machine)
     remedies = replace_remedies(poll, machine, cause, active=active)
     if pool is None or any(remedy.run for remedy in remedies):
         return remedies

@@ -48,7 +48,7 @@ def replace_remedies(poll: Poll, machine: Machine, cause: str = "", *, active: b
     `cause` completes "if ...", and defaults to "MACHINE does not recover". `active` means that a run is in progress,
     behind which another one would queue.
     """
-    pool = next((pool for pool in poll.snapshot.pools if machine in poll.snapshot.machines_in_pool(pool)), None)
+    pool = poll.snapshot.pool_of(machine)
     if pool is None or machine.maintenance_annotations:
         return []
     cause = cause or f"{machine.name} does not recover"
