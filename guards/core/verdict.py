@@ -121,7 +121,7 @@ class Wait:
     all pools' specs. POINT is where the rollout stops, such as `workers`.
     """
     remedies: tuple[Remedy, ...] = ()
-    """What an operator can do to end the wait. `wording.remedies.overdue` adds more once it lasts too long."""
+    """What an operator can do to end the wait. `advice.remedies.overdue` adds more once it lasts too long."""
     pool: str = ""
     """The pool whose rollout is delayed, as `Kind name`.
 

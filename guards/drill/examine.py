@@ -23,12 +23,12 @@ from guards.core.gate.preconditions.findings import outcome_to_finding
 from guards.core.gate.preconditions.probe_rules import RULES_BY_PROBE
 from guards.core.gate.preconditions.unmet import unmet_preconditions
 from guards.core.model import Snapshot
+from guards.core.notifications.message import drill_message
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.rollout.rules.requirements import check_provider
 from guards.core.run_state import RunState
 from guards.core.verdict import Result
-from guards.core.wording.run.notifications import drill_message
 from guards.drill.calls import build_trial_call
 from guards.drill.rows import DrillRow, encode_rows, format_table_lines, summarize_rows
 from guards.exits import Exit

@@ -7,13 +7,13 @@ the `Forecaster` warns the operator before the run reaches the limit, also with 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
+from guards.core.notifications.message import Message, forecast_message
 from guards.core.poll import Poll
+from guards.core.rollout.messages import log_lines
+from guards.core.rollout.messages.machine_events import MachineObservation, machine_change_events, observe_machines
 from guards.core.rollout.rules.waiting import active_time
 from guards.core.verdict import Finding, Verdict
-from guards.core.wording.run import log_lines
-from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
-from guards.core.wording.run.machine_events import MachineObservation, machine_change_events, observe_machines
-from guards.core.wording.run.notifications import Message, forecast_message
 from guards.kube.capi.events import emit_wait_event
 from guards.output.journal import Journal
 from guards.runner.notifier import Notifier

@@ -7,14 +7,14 @@ here and handed to `PermitWriter`, whose last checks thus depend on neither the 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
+from guards.core.advice.reports.gate_summary import summarize_gate
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.records import current_records
 from guards.core.history import PermitChanged
 from guards.core.permits import Gate, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import ReplacementRecords
-from guards.core.wording.reports.gate_summary import summarize_gate
-from guards.core.wording.run.machine_events import replacement_events
+from guards.core.rollout.messages.machine_events import replacement_events
 from guards.kube.permits import MAX_MESSAGE_CHARS, matches_stored_status
 from guards.output.journal import Journal
 from guards.runner.permit_writer import PermitGrant, PermitWriter, compare_grants

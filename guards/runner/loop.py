@@ -14,8 +14,10 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from guards.core.advice.reports.certificates import describe_due_expiry
 from guards.core.gate.queries import workload_queries
 from guards.core.model import Snapshot
+from guards.core.notifications.active_run import attention_messages
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
@@ -24,8 +26,6 @@ from guards.core.rollout.rules.waiting import with_waits
 from guards.core.rollout.tracking.lost_quorum import result_heeding_quorum
 from guards.core.run_state import RunState
 from guards.core.verdict import Result, Verdict
-from guards.core.wording.reports.certificates import describe_due_expiry
-from guards.core.wording.run.active_run import attention_messages
 from guards.exits import Exit
 from guards.runner.announcer import Announcer, Forecaster
 from guards.runner.freed_hosts import FreedHostTracker, HostRebooter

@@ -20,11 +20,11 @@ from pathlib import Path
 
 from guards.core.checkpoint import extract_persisted_state
 from guards.core.lease_state import LeaseState, has_run_ended
+from guards.core.notifications.active_run import current_notifications
+from guards.core.notifications.message import Message, had_nothing_to_do, result_message
 from guards.core.poll import Poll
 from guards.core.verdict import Result, Verdict
 from guards.core.wording.commands import submit_everything
-from guards.core.wording.run.active_run import current_notifications
-from guards.core.wording.run.notifications import Message, had_nothing_to_do, result_message
 from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.exchange import Limits, describe_failure_kind

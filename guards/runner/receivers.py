@@ -30,7 +30,7 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
 
-from guards.core.wording.run.notifications import Message, NotificationEvent
+from guards.core.notifications.message import Message, NotificationEvent
 from guards.parameters import Notify
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Remedy, remedy_to_json

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
+from guards.core.advice.remedies.other_runs import findings_with_start
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.poll import Poll
 from guards.core.request_record import Origin, RequestRecord, is_request_of_run
@@ -34,7 +35,6 @@ from guards.core.stops.beginning import (
 from guards.core.stops.lost_lease import with_loss_found_by
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Result, collect_remedies
-from guards.core.wording.remedies.other_runs import findings_with_start
 from guards.exits import Exit
 from guards.kube.access import LEASE, WORKFLOW
 from guards.kube.argo.backstop import (

@@ -7,6 +7,7 @@ It also lifts the cordons of the run's drain. An earlier step may have been kill
 from contextlib import suppress
 
 from guards.core.lease_state import LeaseState, collect_run_metrics
+from guards.core.notifications.backstop.notices import end_of_run_notice
 from guards.core.rollout.advance import build_first_poll
 from guards.core.undone import (
     FINISH_MACHINE_TEXT,
@@ -16,7 +17,6 @@ from guards.core.undone import (
     with_unfinished_steps,
 )
 from guards.core.verdict import Result
-from guards.core.wording.backstop.notices import end_of_run_notice
 from guards.core.wording.commands import submit_without_a_poll
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW

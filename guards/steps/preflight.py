@@ -11,6 +11,8 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import partial
 
+from guards.core.advice.reports.certificates import describe_due_expiry
+from guards.core.advice.reports.no_effect import unknown_pool_findings, unused_waiver_findings
 from guards.core.gate.conditions.heartbeats import final_heartbeat_waits
 from guards.core.gate.machines.etcd_evidence import may_remediate_a_member
 from guards.core.gate.machines.last_copies import last_copy_names
@@ -26,8 +28,6 @@ from guards.core.rollout.visibility import lost_visibility_failure
 from guards.core.run_state import RunState
 from guards.core.stops.ending import record_passed_preflight
 from guards.core.verdict import Decision, Finding, Result
-from guards.core.wording.reports.certificates import describe_due_expiry
-from guards.core.wording.reports.no_effect import unknown_pool_findings, unused_waiver_findings
 from guards.drill.calls import build_trial_call
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW

@@ -13,7 +13,7 @@ from guards.shared.stored import stored_key
 RELEASED_KEYS = json.loads(Path(__file__).with_name("stored_keys.json").read_text())
 WRITTEN_BY_FIELD_NAME = (
     "guards.core.history.",
-    "guards.core.wording.run.",
+    "guards.core.notifications.",
     "guards.core.verdict.Finding",
     "guards.drill.",
     "guards.shared.",

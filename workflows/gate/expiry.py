@@ -7,11 +7,11 @@ subresource. An override that must admit those is marked `untilRemoved`, and the
 from dataclasses import replace
 from datetime import datetime
 
+from guards.core.advice.diagnoses.back_off import max_retry_delay
 from guards.core.gate.machines.accounting import is_gated_at_delete
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.wording.commands import DOCTOR_COMMAND
-from guards.core.wording.diagnoses.back_off import max_retry_delay
 from guards.exits import Exit
 from guards.kube.access import CRON_WORKFLOW
 from guards.kube.errors import Conflict, KubeError, NotFound, NotServed

@@ -11,6 +11,7 @@ It then needs no replacement.
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
+from guards.core.advice.remedies.skipping import close_record_remedy, skip_hooks_remedy
 from guards.core.gate.conditions.whole_cluster import skip_cluster_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.replacements.baselines import skip_workloads_remedy
@@ -20,7 +21,6 @@ from guards.core.permits import Gate
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.skipping import close_record_remedy, skip_hooks_remedy
 from guards.core.workloads import node_test_name
 from guards.kube.fields import get_dict, get_list
 from guards.kube.permits import serialize_replacement_records, with_status

@@ -6,8 +6,8 @@ built from the run's result and not from a new poll, so it leaves out most of th
 
 from dataclasses import replace
 
+from guards.core.advice.remedies.pause_commands import pause_remedy
 from guards.core.verdict import Result, collect_remedies
-from guards.core.wording.remedies.pause_commands import pause_remedy
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Purpose, Risk
 from guards.shared.messages.text import printable, split_clauses

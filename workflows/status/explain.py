@@ -13,15 +13,15 @@ The first case that applies shapes the advice:
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from guards.core.advice.diagnoses.new_machines import may_come_up
+from guards.core.advice.remedies.overdue import remedies_for_wait, undo_hook_remedies
 from guards.core.gate.machines.health import is_down
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines
 from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.wording.commands import describe_machines
-from guards.core.wording.diagnoses.new_machines import may_come_up
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.overdue import remedies_for_wait, undo_hook_remedies
 from guards.shared.messages.remedies import (
     Purpose,
     Remedy,

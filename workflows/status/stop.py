@@ -12,13 +12,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 from datetime import timedelta
 
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.gate.machines.accounting import active_overrides, outstanding_permits
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.records import needs_run_to_complete
 from guards.core.request_record import RequestRecord, fingerprint, is_request_of_run
 from guards.core.stops.beginning import with_commanded_stop
 from guards.core.undone import FINISH_MACHINE_TEXT
-from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW, WORKFLOW_TEMPLATE_KIND
 from guards.kube.argo.nodes import get_input

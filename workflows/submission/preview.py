@@ -7,6 +7,8 @@ exceed either limit, so this module makes the same forecast as the run's first p
 
 from datetime import datetime, timedelta
 
+from guards.core.advice.remedies.stopped_pools import SUCCESSOR_SPEC_TEXT
+from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import describe_untested, last_untested_names
@@ -29,8 +31,6 @@ from guards.core.stops.ending import without_stop_of_run
 from guards.core.stops.pools import format_stop_time, has_lasting_effect, stopped_pools
 from guards.core.stops.runs import submitter_predates_stop
 from guards.core.wording.phrases import format_count, join_truncated
-from guards.core.wording.remedies.stopped_pools import SUCCESSOR_SPEC_TEXT
-from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.capi.observe import Observer

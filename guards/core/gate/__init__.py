@@ -11,6 +11,6 @@
 `conditions` has one module for each other subject of a hold or a wait. Below it, `replacements` decides when an earlier
 replacement is complete, and `machines` has the facts.
 
-docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.wording` only reports: it cannot
+docs/design/safety.md shows how a permit is checked, written and enforced. `guards.core.advice` only reports: it cannot
 cause a permit.
 """

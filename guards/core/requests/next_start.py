@@ -8,6 +8,7 @@ commit comes.
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
+from guards.core.advice.remedies.other_runs import simulate_next_run
 from guards.core.lease_state import LeaseState
 from guards.core.model import Pool, Snapshot
 from guards.core.poll import Poll
@@ -21,7 +22,6 @@ from guards.core.requests.rotations import ROTATION_SUFFIX
 from guards.core.requests.workers import WorkerClaim, find_worker_claim, needs_claim
 from guards.core.rollout.advance import build_first_poll
 from guards.core.rollout.rules.outlook import scopes_with_work
-from guards.core.wording.remedies.other_runs import simulate_next_run
 from guards.parameters import AutomaticRuns, Scope
 from guards.shared.messages.remedies import Start
 from guards.shared.naming import HOLD_ANNOTATION

@@ -7,7 +7,7 @@ At each poll, `advance` updates the run state with `tracking/`, and `decide` app
 - When the run's own drain begins, ends and fails: `draining`
 - When a suspended run continues: `standby`
 - The public guards, which have only one poll: `moment`
-- Log lines, status messages and notifications: `guards.core.wording.run`
+- Log lines and status messages: `messages/`
 """
 
 from collections.abc import Callable, Iterator

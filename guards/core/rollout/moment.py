@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.checkpoint import with_history
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
 from guards.core.gate.machines.accounting import gate_of, usable_permits
@@ -23,6 +24,7 @@ from guards.core.gate.replacements.cluster_baseline import is_kept_for_other_poo
 from guards.core.lease_state import LeaseState
 from guards.core.poll import Poll, is_state_unknown
 from guards.core.readings import CheckReading
+from guards.core.rollout.messages.log_lines import describe_budgets
 from guards.core.rollout.preflight import SETTLE_PERIOD, preflight, refuse_without_gate
 from guards.core.rollout.preflight_waits import wait_before_refusing
 from guards.core.rollout.rules.budget import find_budget_violations, missing_replicas_finding
@@ -34,8 +36,6 @@ from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.verdict import Decision, Finding, Result, prepend_remedies
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
-from guards.core.wording.remedies.suggest import suggest_remedies
-from guards.core.wording.run.log_lines import describe_budgets
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.check_specs import Check

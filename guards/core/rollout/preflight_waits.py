@@ -10,6 +10,7 @@ of the pools.
 
 from datetime import datetime, timedelta
 
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.machines.accounting import is_gate_open, usable_permits
 from guards.core.gate.machines.health import ready_condition_age
@@ -33,7 +34,6 @@ from guards.core.rollout.tracking.connectivity import (
 )
 from guards.core.verdict import Finding
 from guards.core.wording.phrases import join_machine_names
-from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
 from guards.shared.runs import RunKind

@@ -5,12 +5,12 @@ API server's clock keeps jumping, they no longer show for how long. A run waits 
 """
 
 from guards.core.poll import Poll
+from guards.core.rollout.messages.remarks import COMPARE_CLOCKS
 from guards.core.rollout.tracking.clock_skew import MAX_JUMPING_TIME, is_clock_unstable_too_long
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT, is_cluster_unreachable
 from guards.core.rollout.tracking.lost_quorum import ENDPOINT_CAUSE, ENDPOINT_REMEDY, may_have_lost_endpoint
 from guards.core.verdict import Finding
 from guards.core.wording.commands import inspect_cluster_remedy
-from guards.core.wording.run.remarks import COMPARE_CLOCKS
 from guards.shared.durations import format_duration
 
 

@@ -15,10 +15,10 @@ from contextlib import suppress
 from datetime import datetime
 
 from guards.core.lease_state import LastRun
+from guards.core.notifications.backstop.notices import UnfinishedRun
 from guards.core.request_record import Ending, Origin, Submission
 from guards.core.rounds import WORKFLOW_FULL_KEY
 from guards.core.verdict import Decision, Result
-from guards.core.wording.backstop.notices import UnfinishedRun
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.kube.access import CRON_WORKFLOW, WORKFLOW
 from guards.kube.argo.hooks import read_hook_runs

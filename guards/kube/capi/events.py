@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from guards.core.lease_state import RemediationRecord
 from guards.core.model import Snapshot
+from guards.core.notifications.message import Message
 from guards.core.poll import Poll
 from guards.core.verdict import Result
-from guards.core.wording.run.notifications import Message
 from guards.exits import Exit
 from guards.kube.access import CLUSTER, EVENT, EVENTS_GROUP, MACHINE, Kind
 from guards.kube.errors import KubeError

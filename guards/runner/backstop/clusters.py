@@ -14,8 +14,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from guards.core.advice.remedies.stopped_pools import with_stop_warnings
 from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
+from guards.core.notifications.backstop import notices
+from guards.core.notifications.backstop.health_checks import held_machines_notice
+from guards.core.notifications.backstop.notices import UnfinishedRun
+from guards.core.notifications.backstop.open_gates import endless_override_notice
+from guards.core.notifications.backstop.stop_notices import due_comparisons
+from guards.core.notifications.message import backstop_message
 from guards.core.poll import Poll
 from guards.core.request_record import RequestRecord
 from guards.core.requests.baseline import with_baseline
@@ -24,13 +31,6 @@ from guards.core.requests.reminders import BackstopNotice, is_notice_due, with_d
 from guards.core.rollout.advance import build_first_poll
 from guards.core.stops.lost_lease import with_dated_loss
 from guards.core.verdict import Finding
-from guards.core.wording.backstop import notices
-from guards.core.wording.backstop.health_checks import held_machines_notice
-from guards.core.wording.backstop.notices import UnfinishedRun
-from guards.core.wording.backstop.open_gates import endless_override_notice
-from guards.core.wording.backstop.stop_notices import due_comparisons
-from guards.core.wording.remedies.stopped_pools import with_stop_warnings
-from guards.core.wording.run.notifications import backstop_message
 from guards.core.workloads import WorkloadQueries, WorkloadReadings
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters

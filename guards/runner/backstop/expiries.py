@@ -10,9 +10,9 @@ from pathlib import Path
 
 from guards.checks.outcome import UnusableCredential
 from guards.checks.session import embedded_certificates
+from guards.core.notifications.backstop.expiries import ExpiryDates, expiry_findings
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
-from guards.core.wording.backstop.expiries import ExpiryDates, expiry_findings
 from guards.shared.naming import talosconfig_key
 from guards.talos.certificate import latest_expiry, parse_pem
 from guards.talos.ports import BadCredential

@@ -7,8 +7,8 @@ import pytest
 
 from guards.core.history import Ended
 from guards.core.lease_state import MAX_CAUSES_BYTES, LastRun, LeaseState, with_run_result
+from guards.core.notifications.message import result_message
 from guards.core.verdict import Finding, Result, collect_remedies
-from guards.core.wording.run.notifications import result_message
 from guards.exits import Exit
 from guards.kube.argo.run_result import parse_failure_message
 from guards.kube.lease.annotations import OUTCOME_KEY, encode_lease_state, parse_lease_state

@@ -10,7 +10,7 @@ import pytest
 
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.core import outcomes
-from guards.core.wording.run.notifications import NotificationEvent
+from guards.core.notifications.message import NotificationEvent
 from guards.drill.examine import Drill, build_evaluators
 from guards.drill.rows import DrillRow, parse_rows
 from guards.exits import Exit

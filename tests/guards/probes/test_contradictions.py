@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.advice.reports.storage_setup import upcoming_storage_failures
+from guards.core.advice.reports.unchecked import WARNING_KEY, unchecked_preconditions
 from guards.core.gate.preconditions.volumes import find_wipe_blockers
 from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
-from guards.core.wording.reports.storage_setup import upcoming_storage_failures
-from guards.core.wording.reports.unchecked import WARNING_KEY, unchecked_preconditions
 from guards.kube.errors import Forbidden
 from guards.probes.prober import Prober
 from guards.shared.preconditions import Probe

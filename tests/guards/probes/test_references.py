@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.advice.reports.gate_summary import report_gate_state
+from guards.core.advice.reports.unchecked import unchecked_preconditions
 from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
-from guards.core.wording.reports.gate_summary import report_gate_state
-from guards.core.wording.reports.unchecked import unchecked_preconditions
 from guards.kube.errors import Unreachable
 from guards.probes.context import ProbeTools
 from guards.probes.prober import Prober

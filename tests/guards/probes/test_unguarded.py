@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from guards.core.wording.reports.unchecked import unchecked_preconditions
+from guards.core.advice.reports.unchecked import unchecked_preconditions
 from guards.probes.workload_reads import FailedRead
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.storage import (

@@ -5,13 +5,13 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.advice.reports.unchecked import unchecked_preconditions
 from guards.core.gate.plan import plan
 from guards.core.gate.preconditions.unmet import reasons_not_to_start
 from guards.core.gate.waits import find_waits
 from guards.core.outcomes import ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
-from guards.core.wording.reports.unchecked import unchecked_preconditions
 from guards.probes.prober import Prober
 from guards.shared.messages.remedies import Risk
 from guards.shared.preconditions import PER_MACHINE_RULES, Probe

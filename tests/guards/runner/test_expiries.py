@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import yaml
 
-from guards.core.wording.backstop.expiries import ExpiryDates, expiry_findings
+from guards.core.notifications.backstop.expiries import ExpiryDates, expiry_findings
 from guards.parameters import Parameters
 from guards.runner.backstop.expiries import read_expiry_dates
 from guards.shared.workload_access import KUBECONFIGS_SECRET

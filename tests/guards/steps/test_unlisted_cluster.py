@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.wording.run.notifications import Message, NotificationEvent
+from guards.core.notifications.message import Message, NotificationEvent
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.kube.rbac import RbacRule

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
+from guards.core.rollout.messages.log_lines import count_progress, verdict_lines
 from guards.core.run_state import RunState
-from guards.core.wording.run.log_lines import count_progress, verdict_lines
 from guards.kube.api.client import Client
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.kube.capi.observe import Observer

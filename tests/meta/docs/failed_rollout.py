@@ -13,7 +13,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import patch
 
-from guards.core.wording.run.notifications import Message
+from guards.core.notifications.message import Message
 from guards.parameters import Notify, Parameters
 from guards.runner.receivers import build_request
 from guards.simulator.timing import METAL

@@ -14,7 +14,7 @@ BUGS = (
     Bug("g4-done-in-the-dark", "guards/core/rollout/tracking/completion.py", "if not is_cluster_unreachable(poll.snapshot):",
         "if True:",
         "tests/guards/core/rollout/tracking/test_sight.py::test_failed_remote_connection_probe_condition_is_enough_to_count_as_a_workload_api_outage"),
-    Bug("g6-silent", "guards/core/wording/run/remarks.py", "            if machine.orphan_reason:",
+    Bug("g6-silent", "guards/core/rollout/messages/remarks.py", "            if machine.orphan_reason:",
         "            if False:",
         "tests/guards/core/rollout/test_done.py::test_run_reports_a_machine_that_has_no_owner_reference_with_rule_id_g6"),
     Bug("brake-forgotten", "guards/core/rollout/decide.py", ", commands=commands)",

@@ -115,7 +115,7 @@ def test_date_that_appears_while_the_run_is_suspended_pages():
 
 
 def test_page_is_repeated_with_each_reminder(monkeypatch):
-    monkeypatch.setattr("guards.core.wording.run.active_run.REMINDER_INTERVAL", timedelta(seconds=200))
+    monkeypatch.setattr("guards.core.notifications.active_run.REMINDER_INTERVAL", timedelta(seconds=200))
     lab = Expiring(SOON, "cp")
     lab.watched(windows=CLOSED_WINDOW)
     assert len(lab.pages) == 2

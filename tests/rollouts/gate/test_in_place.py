@@ -14,9 +14,9 @@ from guards.core.model import Machine, MachineSet
 from guards.core.permits import Gate, Override, Permit
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.run_state import RunState
 from guards.core.verdict import Verdict
-from guards.core.wording.run.remarks import collect_info_findings
 from guards.runner import attention, gate_updater, gatekeeper, own_workflow, permit_writer
 from guards.shared.values import Ready
 from tests.support.core.builders import CP, NOON, WORKERS, after, down, machine, old, parameters, pool, snapshot

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.gate.conditions.replacement_times import estimate_total_time
 from guards.core.rounds import bytes_per_machine
-from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.shared.storage import encode_storage
 from tests.meta.bench.stand_ins.argo_nodes import ROOK, LongRun, packed
 from tests.support.gate.polls import OLD, make_poll
@@ -86,7 +86,7 @@ def test_run_that_fits_announces_nothing():
 
 @pytest.mark.thorough
 def test_run_announces_a_full_workflow(monkeypatch):
-    monkeypatch.setattr("guards.core.wording.run.forecast.MAX_ROUNDS_BYTES", 7000)
+    monkeypatch.setattr("guards.core.advice.reports.forecast.MAX_ROUNDS_BYTES", 7000)
     (forecast,) = forecasts_before_the_first_permit(Hooked("cp"))
     assert "about 2 of the 3 machines" in forecast.text
 

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from guards.core.notifications.message import result_message
 from guards.core.replacements import Cause, Departure, Replacement
 from guards.core.request_record import Ending
 from guards.core.undone import describe_unfinished_steps
-from guards.core.wording.run.notifications import result_message
 from guards.kube.access import LEASE
 from guards.kube.errors import Forbidden
 from guards.shared.naming import BACKSTOP_SUBMITTER

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 from guards.checks.heartbeats import HeartbeatMonitor, parse_node_lease
 from guards.core.heartbeats import LEASE_READ_INTERVAL
-from guards.core.wording.backstop.expiries import ExpiryDates, expiry_findings
+from guards.core.notifications.backstop.expiries import ExpiryDates, expiry_findings
 from guards.kube.access import CRON_WORKFLOW
 from guards.kube.argo.triggered import build_run_workflow, build_triggered_run
 from guards.kube.errors import Conflict, Unreachable

@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.wording.remedies.etcd_members import faulty_member_findings
+from guards.core.advice.remedies.etcd_members import faulty_member_findings
 from guards.simulator import etcd_faults
 from tests.rollouts.unattended.installation import Installation
 from tests.rollouts.unattended.recipes import cli, follow, remedies, remedy_with, settle

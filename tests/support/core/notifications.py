@@ -5,12 +5,12 @@ from datetime import datetime
 
 from guards.core.lease_state import Action, ActionState, RemediationRecord
 from guards.core.model import Machine
+from guards.core.notifications.active_run import current_notifications
+from guards.core.notifications.message import Message
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
 from guards.core.run_state import RunState
-from guards.core.wording.run.active_run import current_notifications
-from guards.core.wording.run.notifications import Message
 from guards.parameters import Scope
 from tests.support.core.builders import NOON, parameters, snapshot
 

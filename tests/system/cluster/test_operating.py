@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from guards.core.wording.remedies.pause_commands import pause_commands
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.shared.naming import CLUSTER_LABEL, PAUSED_ANNOTATION
 from tests.support.core import builders
 from tests.system.cluster.stuck_machines.remediating import annotate, born_late, machines, note

@@ -17,9 +17,9 @@ import click
 import pytest
 from typer.main import get_command
 
+from guards.core.advice.remedies import stopped_pools
 from guards.core.outcomes import PreconditionOutcome
 from guards.core.verdict import Finding, Result, Verdict, Wait, collect_remedies
-from guards.core.wording.remedies import stopped_pools
 from guards.shared.messages import sentences
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Remedy, Step

@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.gate.machines.pauses import pools_not_fully_paused
-from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.kube.access import MACHINE_DEPLOYMENT, MACHINE_SET, Kind
 from guards.kube.api import calls
 from guards.kube.errors import Forbidden

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 
-from guards.core.wording.backstop.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
+from guards.core.notifications.backstop.expiries import EXPIRY_WARNING_PERIOD, expiry_findings
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CRON_WORKFLOW, MACHINE, SECRET
 from guards.kube.fields import get_field, get_label, get_str, get_time, is_deleting

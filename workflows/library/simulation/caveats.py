@@ -11,10 +11,10 @@ from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.history import FindingReported
 from guards.core.poll import Poll
 from guards.core.run_state import RunState
-from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.shared.workload_access import HEARTBEAT_ACCESS

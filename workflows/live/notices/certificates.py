@@ -6,8 +6,8 @@ holds a rotation like any other rollout, so the certificates can expire unless a
 
 from collections.abc import Iterator
 
+from guards.core.advice.reports.certificates import find_held_rotation, rotation_finding
 from guards.core.rollout.tracking.attention import endangers_certificates
-from guards.core.wording.reports.certificates import find_held_rotation, rotation_finding
 from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.next_run import with_acknowledge_flag
 from workflows.live.situation import Situation

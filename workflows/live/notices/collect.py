@@ -8,21 +8,21 @@ sorts the result. Rule violations use the same text as a run's log.
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from guards.core.advice.diagnoses.new_machines import is_starting
+from guards.core.advice.remedies.other_runs import remedies_with_start
+from guards.core.advice.remedies.pause_commands import pause_commands, pause_remedy
+from guards.core.advice.remedies.suggest import suggest_remedies
+from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.lease_state import find_unconfirmed_remediation
 from guards.core.poll import find_unavailable_machines
 from guards.core.request_record import Ending
 from guards.core.requests.next_start import predict_start
+from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.lost_quorum import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.wording.commands import describe_machines, kubectl
-from guards.core.wording.diagnoses.new_machines import is_starting
-from guards.core.wording.remedies.other_runs import remedies_with_start
-from guards.core.wording.remedies.pause_commands import pause_commands, pause_remedy
-from guards.core.wording.remedies.suggest import suggest_remedies
-from guards.core.wording.reports.gate_summary import report_gate_state
-from guards.core.wording.run.remarks import collect_info_findings
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.remedies import Remedy, Start, inspection_remedy
 from guards.shared.messages.rules import look_up_rule

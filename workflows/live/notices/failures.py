@@ -13,6 +13,7 @@ git. The advice depends on the first of these cases that applies:
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.plan import plan
 from guards.core.poll import Poll
 from guards.core.rollout.rules.budget import find_budget_violations
@@ -20,7 +21,6 @@ from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.rules.requirements import check_configuration
 from guards.core.verdict import Decision, Finding
 from guards.core.wording.commands import DOCTOR_COMMAND, find_cause_remedy
-from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.exits import Exit
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, safe_remedy, suggest_rerun
 from guards.shared.messages.rules import look_up_rule

@@ -14,6 +14,10 @@ deadlock itself. Without one, the CLI predicts it by applying the same rules.
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
+from guards.core.advice.diagnoses.unused_permits import unused_permit_findings
+from guards.core.advice.remedies.overdue import remedies_for_wait
+from guards.core.advice.remedies.suggest import offered_repair_runs, suggest_remedies
+from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -28,11 +32,7 @@ from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Finding, Wait
-from guards.core.wording.diagnoses.unused_permits import unused_permit_findings
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.overdue import remedies_for_wait
-from guards.core.wording.remedies.suggest import offered_repair_runs, suggest_remedies
-from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import Admission, admission_state, is_gate_active

@@ -14,6 +14,8 @@ import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from guards.core.advice.remedies.skipping import find_stored_record, skip_or_close_remedies
+from guards.core.advice.remedies.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import accept_untested_remedy, describe_untested, last_untested_names
@@ -36,8 +38,6 @@ from guards.core.stops.pools import is_all_work_stopped
 from guards.core.verdict import Wait
 from guards.core.wording.commands import DOCTOR_COMMAND
 from guards.core.wording.phrases import join_machine_names, join_truncated
-from guards.core.wording.remedies.skipping import find_stored_record, skip_or_close_remedies
-from guards.core.wording.remedies.stopped_pools import pools_released_by
 from guards.core.workloads import ClusterBaseline, is_node_test_name
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster, inspection_remedy, suggest_rerun

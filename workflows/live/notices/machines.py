@@ -6,6 +6,11 @@ A machine can be slow, stuck in its deletion, or down with data. A pool can be u
 from collections.abc import Iterator
 from datetime import timedelta
 
+from guards.core.advice.diagnoses.deletions import deletion_findings
+from guards.core.advice.diagnoses.new_machines import may_come_up
+from guards.core.advice.remedies.etcd_members import faulty_member_findings
+from guards.core.advice.remedies.held_workers import announce_deletion, held_worker_findings
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import ready_condition_age
@@ -17,12 +22,7 @@ from guards.core.requests.next_start import predict_health_check_run
 from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
 from guards.core.verdict import Finding
 from guards.core.wording.commands import inspect_machine_remedy, kubectl
-from guards.core.wording.diagnoses.deletions import deletion_findings
-from guards.core.wording.diagnoses.new_machines import may_come_up
 from guards.core.wording.phrases import names_with_verb
-from guards.core.wording.remedies.etcd_members import faulty_member_findings
-from guards.core.wording.remedies.held_workers import announce_deletion, held_worker_findings
-from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, inspection_remedy

@@ -11,6 +11,7 @@ A retry that still has that flag gets a warning of its own from `unfinished_reve
 
 from collections.abc import Iterator
 
+from guards.core.advice.remedies.retry_runs import NO_FAILING_CHECK, lags_behind_its_pool, suggest_retries
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.gate.plan import plan
 from guards.core.gate.replacements.baselines import needs_workload_comparison
@@ -20,7 +21,6 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
 from guards.core.verdict import Finding
-from guards.core.wording.remedies.retry_runs import NO_FAILING_CHECK, lags_behind_its_pool, suggest_retries
 from guards.shared.argo.hooks import Phase
 from guards.shared.messages.remedies import Remedy, drop_revert_priority, new_run_remedy
 from guards.shared.messages.rules import PRECONDITION_RULES

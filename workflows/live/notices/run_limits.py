@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.checkpoint import with_history
 from guards.core.verdict import Finding
-from guards.core.wording.run.forecast import deadline_warnings, workflow_size_warnings
 from workflows.live.insight import Insight, Level
 from workflows.live.progress import estimate_time_left
 from workflows.live.situation import Situation

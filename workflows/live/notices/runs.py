@@ -14,8 +14,8 @@ from datetime import datetime, timedelta
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.named import machine_to_delete, uses_permit
 from guards.core.gate.machines.pauses import unpaused_rolling_pools
+from guards.core.rollout.messages.named_machine import describe_replacement
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.run.named_machine import describe_replacement
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import synchronization
 from guards.kube.argo.step_results import StepResult

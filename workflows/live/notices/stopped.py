@@ -10,6 +10,7 @@ that was requested, and whether a person stopped it. `lease_state.last_run` is h
 
 from collections.abc import Iterator
 
+from guards.core.advice.remedies.suggest import offered_repair_runs
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.records import awaits_control_plane
 from guards.core.replacements import Replacement
@@ -25,7 +26,6 @@ from guards.core.undone import (
     describe_unused_preparations,
 )
 from guards.core.wording.commands import explain_remedy
-from guards.core.wording.remedies.suggest import offered_repair_runs
 from guards.shared.messages.remedies import Remedy, continue_remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level

@@ -12,13 +12,13 @@ from dataclasses import replace
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, MAX_OUTCOME_LENGTH, UnusableCredential
 from guards.checks.session import WorkloadCluster
+from guards.core.advice.remedies.replace_runs import replace_remedies
 from guards.core.gate.conditions.removal_checks import describe_other_outages
 from guards.core.gate.preconditions.unmet import pools_to_replace
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import is_available
 from guards.core.verdict import Finding
-from guards.core.wording.remedies.replace_runs import replace_remedies
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
 from guards.shared.messages.remedies import Remedy, in_workload_cluster, safe_remedy

@@ -9,6 +9,7 @@ and `gist` fits a screen.
 from collections.abc import Iterable
 from dataclasses import replace
 
+from guards.core.advice.reports.certificates import find_held_rotation
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.order import outdated_in_deletion_order, pools_in_order
@@ -18,7 +19,6 @@ from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait
 from guards.core.stops.pools import is_all_work_stopped
 from guards.core.verdict import Result
-from guards.core.wording.reports.certificates import find_held_rotation
 from guards.kube.fields import get_label
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.admission import SCALE_DOWN_STEP_LABEL

@@ -11,6 +11,7 @@ use the permit for w-2 instead. So w-1 is held, unless the `delete-machine` anno
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
+from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.machines.removals import Loss, Removal, is_named_retry, removal_candidates
 from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Machine, Pool
@@ -19,7 +20,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, names_with_verb
-from guards.core.wording.wiping import marking_remedy
 from guards.parameters import BudgetScope, Scope
 
 _MAX_REMEDIES = 3

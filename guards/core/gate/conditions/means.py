@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from guards.core.gate.conditions.successors import find_creation_blockers
+from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.machines.accounting import living_machines_in_set, machines_pending_removal
 from guards.core.gate.machines.etcd_evidence import MIN_CONTROL_PLANE_REPLICAS
 from guards.core.gate.machines.health import is_down
@@ -40,7 +41,6 @@ from guards.core.poll import Poll, is_available
 from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.core.wording.wiping import marking_remedy
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
 from guards.shared.runs import RunKind

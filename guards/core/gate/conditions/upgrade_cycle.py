@@ -11,6 +11,7 @@ worker, revert the upgrade, let Cluster API create workers during the upgrade, o
 
 from collections.abc import Iterator
 
+from guards.core.gate.conditions.wiping import last_copy_warning
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
@@ -20,7 +21,6 @@ from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.wiping import last_copy_warning
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy, sort_by_risk
 

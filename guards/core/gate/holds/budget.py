@@ -17,6 +17,7 @@ from collections.abc import Collection, Iterator
 
 from guards.core.gate.conditions.priority import queued_repairs
 from guards.core.gate.conditions.upgrade_cycle import count_stranded_replicas, upgrade_cycle_holds
+from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import count_stable_machines, count_worst_case_down, is_gate_open
 from guards.core.gate.machines.health import is_down, is_named, is_stable, unstable_uids, was_named_when_down
@@ -28,7 +29,6 @@ from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_una
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
-from guards.core.wording.wiping import marking_remedy
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, new_run_remedy

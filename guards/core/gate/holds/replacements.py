@@ -18,6 +18,7 @@ from guards.core.gate.conditions.data_safety import (
     machines_with_data,
 )
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas, find_stranded_workers, upgrade_cycle_holds
+from guards.core.gate.conditions.wiping import overrides_unless_last_copy
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import is_gate_open
 from guards.core.gate.machines.order import exclude_deleting
@@ -34,7 +35,6 @@ from guards.core.model import Machine, Pool
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names, join_truncated
-from guards.core.wording.wiping import overrides_unless_last_copy
 from guards.parameters import SCOPES, Scope
 from guards.shared.messages.remedies import safe_remedy
 from guards.shared.runs import RunKind

@@ -7,6 +7,7 @@ holds no data, so none of them concerns it.
 
 from collections.abc import Collection, Iterable, Iterator
 
+from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.health import is_due
 from guards.core.gate.machines.named import machine_to_delete
@@ -22,7 +23,6 @@ from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Wait
 from guards.core.wording import commands
-from guards.core.wording.wiping import marking_remedy
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
 from guards.shared.preconditions import PER_MACHINE_PROBES, Probe, waiver_instructions
 from guards.shared.runs import RunKind

@@ -19,6 +19,7 @@ a queued one pass and a repair run have rules of their own. For any other, these
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.advice.remedies.retry_runs import suggest_retries, with_revert_retry
 from guards.core.gate.conditions.priority import precedes_control_plane, takes_only_failed_successors
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.holds.order import control_plane_run_holds
@@ -41,7 +42,6 @@ from guards.core.rollout.rules.repair import operator_needed_finding
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.retry_runs import suggest_retries, with_revert_retry
 from guards.parameters import BudgetScope, Scope
 from guards.shared.messages.remedies import inspection_remedy, new_run_remedy
 from guards.shared.messages.rules import look_up_rule

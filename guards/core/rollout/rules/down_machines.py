@@ -7,6 +7,7 @@ the budget indefinitely. If such machines use all of it, no healthy machine coul
 from collections.abc import Iterator
 from datetime import datetime
 
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.machines.health import ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.model import Machine, Snapshot
@@ -24,7 +25,6 @@ from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.core.verdict import Finding
 from guards.core.wording.commands import describe_machines
 from guards.core.wording.phrases import join_machine_names, with_causes
-from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import inspection_remedy
 

@@ -6,6 +6,7 @@ machine's pool is complete again (`tracking.completion`) and the replacement has
 
 from dataclasses import replace
 
+from guards.core.advice.remedies.replace_runs import replace_remedies
 from guards.core.gate.conditions.means import choose_means, with_annotation_remedy
 from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.conditions.removal_checks import needs_word
@@ -18,7 +19,6 @@ from guards.core.undone import describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.replace_runs import replace_remedies
 from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import new_run_remedy
 

@@ -12,6 +12,11 @@ time, such as a soak time or `repairAfter`. A run with `--replace` for a machine
 from collections.abc import Iterator
 from dataclasses import replace
 
+from guards.core.advice.diagnoses.deletions import find_stuck_deletions
+from guards.core.advice.remedies.held_workers import kept_machine_findings
+from guards.core.advice.remedies.other_runs import is_over_budget, simulate_next_run
+from guards.core.advice.remedies.stopped_pools import with_stop_warnings
+from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.attribution import find_unpermitted_removals
@@ -33,12 +38,7 @@ from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Finding, Wait
 from guards.core.wording import commands
-from guards.core.wording.diagnoses.deletions import find_stuck_deletions
 from guards.core.wording.phrases import join_machine_names, names_with_verb, with_causes
-from guards.core.wording.remedies.held_workers import kept_machine_findings
-from guards.core.wording.remedies.other_runs import is_over_budget, simulate_next_run
-from guards.core.wording.remedies.stopped_pools import with_stop_warnings
-from guards.core.wording.remedies.suggest import suggest_remedies
 from guards.parameters import Scope
 from guards.shared.messages.remedies import (
     Remedy,

@@ -10,6 +10,10 @@ permit, and while the step is in a deliberate wait, which `run_state.waiting_sin
 from dataclasses import replace
 from datetime import timedelta
 
+from guards.core.advice.diagnoses.deletions import deletion_findings
+from guards.core.advice.diagnoses.unused_permits import controller_may_retry
+from guards.core.advice.remedies.suggest import suggest_remedies
+from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.observations import Progress
 from guards.core.poll import Poll
 from guards.core.rollout.rules.waiting import active_time
@@ -24,11 +28,7 @@ from guards.core.rollout.tracking.progress import (
 from guards.core.rollout.tracking.updates import in_place_findings
 from guards.core.verdict import Finding
 from guards.core.wording.commands import inspect_machines_remedy, submit
-from guards.core.wording.diagnoses.deletions import deletion_findings
-from guards.core.wording.diagnoses.unused_permits import controller_may_retry
 from guards.core.wording.phrases import join_truncated
-from guards.core.wording.remedies.suggest import suggest_remedies
-from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import suggest_rerun

@@ -18,6 +18,7 @@ which is added to the limit.
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
+from guards.core.advice.diagnoses.unused_permits import controller_may_retry
 from guards.core.gate.machines.health import DOWN_AFTER, ready_condition_age
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.gate.replacements.records import open_replacements
@@ -26,7 +27,6 @@ from guards.core.observations import LifecycleStage, Milestone, Progress, Replac
 from guards.core.poll import UPDATE_SETTLE_TIME, Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.pools import is_replacing
 from guards.core.run_state import RunState
-from guards.core.wording.diagnoses.unused_permits import controller_may_retry
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.speed import replace

@@ -13,7 +13,7 @@ from guards.core.gate.transitions import (
 from guards.core.history import ReplacementChanged
 from guards.core.permits import revoke_permits
 from guards.core.replacements import ReplacementRecords
-from guards.core.wording.run.machine_events import replacement_events
+from guards.core.rollout.messages.machine_events import replacement_events
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record
 

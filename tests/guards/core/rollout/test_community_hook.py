@@ -2,10 +2,10 @@
 
 import pytest
 
+from guards.core.advice.diagnoses.deletions import deletion_findings
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.tracking.completion import pool_blocked_reason
 from guards.core.run_state import RunState
-from guards.core.wording.diagnoses.deletions import deletion_findings
 from guards.kube.capi.observe import Observer
 from guards.parameters import Parameters, Scope
 from guards.simulator import LAB, Simulation, etcd_faults, faults

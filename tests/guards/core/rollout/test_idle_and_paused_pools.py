@@ -6,11 +6,11 @@ import pytest
 
 from guards.core.lease_state import LastRun, LeaseState
 from guards.core.model import Machine, Pool, Snapshot, Strategy
+from guards.core.notifications.active_run import attention_messages
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision
-from guards.core.wording.run.active_run import attention_messages
 from guards.exits import Exit
 from tests.guards.core.rollout.test_preflight import ask
 from tests.support.core.builders import (

@@ -4,8 +4,8 @@ import pytest
 
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
+from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.run_state import RunState
-from guards.core.wording.run.remarks import collect_info_findings
 from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.kube.capi.machines import parse_machine

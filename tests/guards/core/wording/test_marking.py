@@ -2,8 +2,8 @@
 
 import pytest
 
+from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.machines.removals import holds_no_data
-from guards.core.wording.wiping import marking_remedy
 from guards.shared.messages.remedies import Risk
 from tests.support.gate.polls import OBSERVED, cases, machine_of, make_poll, with_machine
 

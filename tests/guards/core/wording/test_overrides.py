@@ -2,7 +2,7 @@
 
 import pytest
 
-from guards.core.wording.wiping import last_copy_warning, overrides_unless_last_copy
+from guards.core.gate.conditions.wiping import last_copy_warning, overrides_unless_last_copy
 from guards.shared.messages.remedies import Remedy
 from tests.support.gate.builders import soaking
 from tests.support.gate.polls import machine_of

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core.model import Snapshot
-from guards.core.wording.backstop.stop_notices import machine_spec
+from guards.core.notifications.backstop.stop_notices import machine_spec
 from guards.kube.capi.assemble import MachineBuilder, ParsedObjects, assemble_snapshot
 from guards.kube.capi.clusters import parse_cluster
 from guards.kube.capi.machines import parse_machine

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from guards.core.notifications.message import Message, NotificationEvent
 from guards.core.verdict import Result
-from guards.core.wording.run.notifications import Message, NotificationEvent
 from guards.exits import Exit
 from guards.kube.api.clock import ServerClock
 from guards.parameters import Notify

@@ -6,8 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from guards.core.notifications.message import result_message
 from guards.core.verdict import Decision, Result
-from guards.core.wording.run.notifications import result_message
 from guards.exits import Exit
 from guards.parameters import Notify
 from guards.runner.notifier import Receiver, send_final_notification

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from guards.core.notifications.message import Message, NotificationEvent, result_message
 from guards.core.verdict import Result
-from guards.core.wording.run.notifications import Message, NotificationEvent, result_message
 from guards.exits import Exit
 from guards.parameters import Notify
 from guards.runner.receivers import DISCORD_LIMIT, build_request

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from guards.core.wording.diagnoses.unused_permits import unused_permit_findings
+from guards.core.advice.diagnoses.unused_permits import unused_permit_findings
 from guards.shared.naming import HOLD_ANNOTATION
 from tests.support.core.builders import after
 from tests.support.gate.polls import make_poll, permit

@@ -11,7 +11,7 @@ from guards.core.gate.plan import plan
 from guards.core.observations import Downtime
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
-from guards.core.wording.run.remarks import clock_findings
+from guards.core.rollout.messages.remarks import clock_findings
 from tests.support.core.builders import after
 from tests.support.gate.polls import machine_of, make_poll, override
 

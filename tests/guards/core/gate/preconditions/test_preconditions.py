@@ -9,6 +9,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.advice.reports.unchecked import disabled_probes, unchecked_preconditions
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.plan import plan
 from guards.core.gate.preconditions.blocking import precondition_holds, precondition_waits
@@ -18,7 +19,6 @@ from guards.core.outcomes import PreconditionOutcome, ProbeResults, Status
 from guards.core.poll import Poll
 from guards.core.rollout.preflight import preflight
 from guards.core.rollout.rules.dead_ends import find_permanent_blocker
-from guards.core.wording.reports.unchecked import disabled_probes, unchecked_preconditions
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
 from tests.support.gate.objections import against

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.advice.reports.gate_summary import hidden_workload_findings
 from guards.core.gate.conditions.workloads import (
     baseline_waits,
     find_broken_workloads,
@@ -31,6 +32,7 @@ from guards.core.gate.replacements.records import (
     other_replacements,
 )
 from guards.core.gate.replacements.rollout_machines import REVERT_COMMIT_REMEDY
+from guards.core.notifications.active_run import wait_step_alarms
 from guards.core.observations import WorkflowState
 from guards.core.poll import Poll
 from guards.core.replacements import Departure
@@ -40,8 +42,6 @@ from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.wording import commands
-from guards.core.wording.reports.gate_summary import hidden_workload_findings
-from guards.core.wording.run.active_run import wait_step_alarms
 from guards.core.workloads import (
     CONTROL_PLANE_COMPONENTS,
     BaselineComparison,

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.advice.remedies.retry_runs import suggest_retries
 from guards.core.freed import FreedHost, HostStage
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.observations import QueuedRun, WorkflowState
 from guards.core.rollout.rules.between_machines import completed_stop_finding, queued_retry_finding
 from guards.core.rounds import Round
-from guards.core.wording.remedies.retry_runs import suggest_retries
 from guards.parameters import Scope
 from guards.shared.argo.hooks import Phase
 from guards.shared.argo.stages import Stage

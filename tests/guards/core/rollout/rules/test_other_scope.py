@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.notifications.active_run import attention_messages
 from guards.core.poll import Poll
-from guards.core.wording.run.active_run import attention_messages
 from guards.exits import Exit
 from tests.support.core.builders import CP, WORKERS, after, deleting, down, machine, old, parameters, snapshot
 from tests.support.core.looks import last, rules

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
+from guards.core.notifications.active_run import attention_messages
 from guards.core.observations import Progress, WorkflowState
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import (
@@ -18,7 +19,6 @@ from guards.core.rollout.tracking.attention import (
     time_to_next_reminder,
 )
 from guards.core.verdict import Verdict, Wait
-from guards.core.wording.run.active_run import attention_messages
 from guards.parameters import Scope
 from guards.shared.values import Ready
 from tests.support.core.builders import NOON, after, old, starting

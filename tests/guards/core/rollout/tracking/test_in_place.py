@@ -5,13 +5,13 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.lease_state import LeaseState
 from guards.core.model import Machine, MachineHealthCheck, MachineSet, Snapshot
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
 from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
-from guards.core.wording.remedies.pause_commands import pause_commands
 from guards.exits import Exit
 from tests.support.core.builders import (
     CLUSTER,

@@ -6,11 +6,11 @@ from datetime import timedelta
 import pytest
 
 from guards.core.model import Machine
+from guards.core.notifications.active_run import attention_messages
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Verdict
-from guards.core.wording.run.active_run import attention_messages
 from guards.parameters import Scope
 from guards.shared.values import Ready
 from tests.support.core.builders import (

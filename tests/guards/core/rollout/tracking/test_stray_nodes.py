@@ -8,8 +8,8 @@ from guards.checks.heartbeats import parse_node_lease
 from guards.core.heartbeats import Heartbeats, estimate_heartbeats
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
+from guards.core.rollout.messages.remarks import collect_info_findings
 from guards.core.rollout.tracking.stray_nodes import find_stray_nodes
-from guards.core.wording.run.remarks import collect_info_findings
 from guards.shared.messages.remedies import Risk
 from tests.support.core.builders import NOON, after
 from tests.support.gate.polls import make_poll, with_snapshot

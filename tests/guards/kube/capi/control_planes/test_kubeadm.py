@@ -2,10 +2,10 @@
 
 import pytest
 
+from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.gate.machines.attribution import find_unpermitted_removals
+from guards.core.notifications.backstop.stop_notices import machine_spec
 from guards.core.rollout.decide import decide
-from guards.core.wording.backstop.stop_notices import machine_spec
-from guards.core.wording.reports.gate_summary import report_gate_state
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.naming import DELETE_MACHINE
