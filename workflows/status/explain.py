@@ -48,7 +48,6 @@ from workflows.status.rollout_state import (
 )
 
 MAX_DETAIL_LENGTH = 200  # `status` shows whole messages
-MAX_SENTENCE_LENGTH = 1000  # before a sentence is shortened or broken into lines
 _RULE_TAG_WIDTH = 25  # kept free in a line of details for a rule's ID, such as ` [budget]`
 _MAX_MACHINES_TO_INSPECT = 3
 

@@ -12,7 +12,6 @@ from datetime import datetime
 from enum import StrEnum
 
 from guards.core.advice.remedies.other_runs import findings_with_start
-from guards.core.advice.remedies.pause_commands import pause_remedy
 from guards.core.notifications.stop_pages import is_quiet_stop
 from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import are_all_available
@@ -24,7 +23,7 @@ from guards.core.wording.phrases import format_count
 from guards.exits import Exit
 from guards.parameters import Parameters
 from guards.shared.messages import sentences
-from guards.shared.messages.remedies import Remedy, Start, sort_by_risk
+from guards.shared.messages.remedies import Remedy, Start, pause_remedy, sort_by_risk
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable
 from guards.shared.runs import RunKind

@@ -220,6 +220,11 @@ def multi_command_remedy(text: str, commands: Iterable[Action], purpose: Purpose
     return Remedy(text, last_command, loss=Risk.NOTHING, first=earlier_steps, purpose=purpose)
 
 
+def pause_remedy(commands: Iterable[str]) -> Remedy:
+    """Return the remedy that consists of the commands that pause the rollout. There must be at least one."""
+    return multi_command_remedy("pause Cluster API, which keeps replacing machines", commands, Purpose.BRAKE)
+
+
 def in_workload_cluster(remedy: Remedy) -> Remedy:
     """Prefix the first instruction with "in the workload cluster". Other remedies are for the management cluster."""
     if remedy.first:

@@ -19,6 +19,8 @@ from guards.shared.messages.text import printable, split_clauses, truncate_bytes
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 
 UNLIMITED = sys.maxsize
+MAX_HEADLINE_CHARS = 140
+"""Of the cause with which a message begins. A longer one is shortened there, and is whole in the details."""
 _MAX_PHONE_LINE_LENGTH = 220
 _MAX_PHONE_LENGTH = 450
 """The maximum number of characters with which a notification says what has happened."""
@@ -36,6 +38,10 @@ class FindingLike(Protocol):
     def subject(self) -> str: ...
     @property
     def text(self) -> str: ...
+    @property
+    def gist(self) -> str: ...
+    @property
+    def summary(self) -> str: ...
     @property
     def remedies(self) -> tuple[Remedy, ...]: ...
 
@@ -56,15 +62,15 @@ def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
 
 def format_with_rule(finding: FindingLike) -> str:
     """Return `SUBJECT: CAUSE [RULE]`, without the finding's remedies."""
-    return _subject_and_text(finding) + _rule_tag(finding)
+    return with_subject(finding, finding.text) + rule_tag(finding)
 
 
 def format_findings(findings: Sequence[FindingLike], limit: int = UNLIMITED) -> str:
     """Return the findings as one line, followed once by all their remedies."""
     if len(findings) == 1:
         finding = findings[0]
-        tag = _rule_tag(finding)
-        cause = _subject_and_text(finding)
+        tag = rule_tag(finding)
+        cause = with_subject(finding, finding.text)
         return format_with_remedies(cause, finding.remedies, limit - len(tag)) + tag
 
     causes = "; ".join(format_with_rule(finding) for finding in findings)
@@ -148,7 +154,7 @@ def separate_commands(finding: FindingLike) -> tuple[str, tuple[str, ...]]:
         return f"command {commands.index(command) + 1} below"
 
     advice = "".join(_format_remedies([finding.remedies], format_command=reference))
-    return _subject_and_text(finding) + advice, commands
+    return with_subject(finding, finding.text) + advice, commands
 
 
 def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> str:
@@ -185,11 +191,11 @@ def _join_within_limit(cause: str, remedies_per_finding: Sequence[Sequence[Remed
     return truncate_bytes(cause, limit - _byte_length(advice)) + advice
 
 
-def _subject_and_text(finding: FindingLike) -> str:
-    return ": ".join(filter(None, (finding.subject, finding.text)))
+def with_subject(finding: FindingLike, text: str) -> str:
+    return ": ".join(filter(None, (finding.subject, text)))
 
 
-def _rule_tag(finding: FindingLike) -> str:
+def rule_tag(finding: FindingLike) -> str:
     return f" [{finding.rule}]" if finding.rule else ""
 
 

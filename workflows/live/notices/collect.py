@@ -10,7 +10,7 @@ from functools import partial
 
 from guards.core.advice.diagnoses.new_machines import is_starting
 from guards.core.advice.remedies.other_runs import remedies_with_start
-from guards.core.advice.remedies.pause_commands import pause_commands, pause_remedy
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.gate.machines.outdated import is_outdated
@@ -24,7 +24,7 @@ from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.lost_quorum import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.wording.commands import describe_machines, kubectl
 from guards.shared.messages.cli_hints import CLUSTERS
-from guards.shared.messages.remedies import Remedy, Start, inspection_remedy
+from guards.shared.messages.remedies import Remedy, Start, inspection_remedy, pause_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import are_all_pools_gated
 from workflows.live.insight import Insight, Level, notice_from_finding, sort_by_severity

@@ -15,13 +15,13 @@ for which the policy has no clock. The backstop revokes such a permit at its nex
 
 from collections.abc import Iterator
 
-from guards.core.advice.remedies.pause_commands import pause_commands, pause_remedy
+from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.gate.machines.accounting import active_overrides, find_pool_able_to_use, gate_of, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
 from guards.core.wording.commands import CHECK_INSTALLATION, close_gate_remedy, trigger_reconcile
 from guards.core.wording.phrases import join_truncated
-from guards.shared.messages.remedies import Purpose, multi_command_remedy, safe_remedy
+from guards.shared.messages.remedies import Purpose, multi_command_remedy, pause_remedy, safe_remedy
 from guards.shared.messages.text import printable
 from workflows.live.gate import Liveness, admitted_permits, is_gate_active
 from workflows.live.insight import Insight, Level, cluster_command

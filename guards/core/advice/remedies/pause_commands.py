@@ -12,7 +12,6 @@ from guards.core.model import Pool, Snapshot
 from guards.core.wording.commands import FLUX_MANAGER_FLAG
 from guards.parameters import Scope
 from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_SETS
-from guards.shared.messages.remedies import Purpose, Remedy, multi_command_remedy
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 
 _DEPLOYMENT_LABEL = "cluster.x-k8s.io/deployment-name"
@@ -30,11 +29,6 @@ def pause_commands(snapshot: Snapshot) -> tuple[str, ...]:
         for target in _kubectl_targets(pool):
             commands.append(f"{annotate} {target} {PAUSED_ANNOTATION}=true {FLUX_MANAGER_FLAG}")
     return tuple(commands)
-
-
-def pause_remedy(commands: tuple[str, ...]) -> Remedy:
-    """Return the remedy that consists of the commands from `pause_commands`. There must be at least one."""
-    return multi_command_remedy("pause Cluster API, which keeps replacing machines", commands, Purpose.BRAKE)
 
 
 def _pause_update_commands(snapshot: Snapshot) -> tuple[str, ...]:
