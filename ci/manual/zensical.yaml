@@ -51,11 +51,8 @@ nav:
       - docs/testing.md
       - docs/examples.md
   - Operate:
+      - docs/runbook.md
       - docs/other-changes.md
-      - docs/a-failed-rollout.md
-      - docs/troubleshooting.md
-      - docs/repair.md
-      - docs/stop-and-override.md
       - docs/with-kubectl-only.md
       - docs/upgrade-and-uninstall.md
   - Reference:

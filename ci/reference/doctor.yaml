@@ -54,7 +54,7 @@ gate-leftovers:
     permits. Nor does a namespace without `protect` still have its policies.
   do: Run the printed command. **Any change that is held or rejected then takes effect at once.**
 gate-overrides:
-  means: No [override](stop-and-override.md#overrides) lets machines through the gate without a run.
+  means: No [override](runbook.md#overrides) lets machines through the gate without a run.
   do: Run `capi-rollout gate close`.
 gate-provider:
   means: The gate can hold the control plane. Depending on the [provider](providers.md), that needs a recent release, or

@@ -5,7 +5,7 @@
 approval:
   means: The run is suspended until a person approves the new spec.
   do: Run `capi-rollout approve`. To reject the change, run `capi-rollout stop`,
-    [revert the commit](a-failed-rollout.md#if-you-revert-instead), and run `capi-rollout submit`.
+    [revert the commit](runbook.md#revert-a-commit), and run `capi-rollout submit`.
 back-off:
   means: A permit exists, but the controller has not retried since the gate last rejected it.
   do: Wait, or change any annotation of the pool to make the controller retry now.
@@ -42,7 +42,7 @@ downtime:
   means: A machine's timestamps say that it has been down long enough to count as broken. A clock may have jumped, so the run watches it for
     up to five minutes.
   do: Wait. **The run may then wipe the machine.** If you have switched it off on purpose, [mark it for
-    maintenance](stop-and-override.md#take-a-host-out-for-maintenance).
+    maintenance](other-changes.md#take-a-host-out-for-maintenance).
 freed-host:
   means: A removed machine has freed a [host without a BMC](hosts.md), which Sidero wipes only after a reboot. The run has rebooted the
     host, [withholds the reboot](hosts.md#a-withheld-reboot) to protect data, or needs your help with the reboot or the wipe.
@@ -63,7 +63,7 @@ heartbeat:
 hook:
   means: A [hook](hooks.md) or a storage step is still running, has failed, or cannot start. The run also asks for help if it keeps
     repeating the hooks of a machine that is then held again.
-  do: Wait for a running hook. After a [failure](troubleshooting.md#a-failed-hook), read its log with `capi-rollout explain`, fix the cause,
+  do: Wait for a running hook. After a [failure](runbook.md#a-failed-hook), read its log with `capi-rollout explain`, fix the cause,
     and submit a run. If an `afterRollout` hook has failed, do its work by hand. **Skipping a hook or a storage step can lose data.**
 invariant:
   means: An independent check found that a permit would break a safety rule, such as etcd's quorum or the protection of a last copy. This is a bug, and the run exits with code 1.
@@ -74,7 +74,7 @@ maintenance:
     **Wait until the Node is Ready, or the machine may be wiped as a broken one.**
 manual-delete:
   means: The provider cannot remove a failed control-plane machine by itself.
-  do: If the machine does not recover, [replace it](repair.md#replace-one-machine) with the printed command. **If only a manual delete is
+  do: If the machine does not recover, [replace it](runbook.md#replace-one-machine) with the printed command. **If only a manual delete is
     offered, first check that all other etcd members are healthy, have one leader, and are a majority. No check or hook then protects its data.**
 new-run:
   means: This run may not permit the next removal, for example because a pool's template has changed, `--replace` is queued, or a worker
@@ -106,7 +106,7 @@ recovery:
   means: A machine that may have the last copy of some data is back, but has not yet been available for five minutes.
   do: Wait. If the five minutes keep restarting, look for a flapping condition, a pause, or an unstable connection to the workload cluster.
 repair:
-  means: A machine is down and may have the last copy of some data, so no run removes it without [your word](repair.md#when-the-run-needs-your-word).
+  means: A machine is down and may have the last copy of some data, so no run removes it without [your word](runbook.md#when-the-run-needs-your-word).
     A repair run also uses this tag when it finishes or cannot continue, for example because another machine has failed.
   do: Bring the machine back if you can. Otherwise run the command that `capi-rollout explain` prints. **With `--data-exists-elsewhere`,
     the machine is wiped, so make sure that it is true.**
@@ -128,7 +128,7 @@ go-ahead:
     stays, and the run exits with code 3.
   do: Repeat the command, and keep it running until it has deleted the Machine. If you do not, undo the work of any `beforeMachine` hooks.
 retry:
-  means: A [faulty successor](troubleshooting.md#a-successor-is-ready-but-does-not-work) must be replaced again. That starts once all other
+  means: A [faulty successor](runbook.md#a-successor-is-ready-but-does-not-work) must be replaced again. That starts once all other
     machines are available. A run that names it only in the parameter `repairMachines` exits with code 3 if no commit has outdated it, or
     Cluster API would not replace it next.
   do: Follow `capi-rollout explain`, which prints the `submit --replace` command. **With `--data-exists-elsewhere`, that machine is wiped even
@@ -188,7 +188,7 @@ host-power:
   means: The provider cannot power-cycle the host that this removal frees. If `hosts.rebootFreed` is set, it means that the run cannot reach
     or identify that host.
   do: Configure or repair its BMC. With Sidero, you can instead add a free host, or have [a run or a person reboot it](hosts.md). **Sidero
-    then erases all its disks.** If the host is beyond repair, [retire it](repair.md#a-dead-host), and add a spare.
+    then erases all its disks.** If the host is beyond repair, [retire it](runbook.md#a-dead-host), and add a spare.
 host-provider:
   means: Sidero's controller has no ready pod, so a freed host would be neither wiped nor installed. Only a broken machine may still go.
   do: Bring the controller back, and the run continues. If the Service `sidero-http` is not in use, waive `host-provider`.
@@ -257,7 +257,7 @@ G1:
     [G2](#g2).
 G2:
   means: More machines are not Ready or being deleted than `maxConcurrentUnavailable` allows. The run fails at once, unless G3 or G4 applies.
-  do: Find the failed machines with `capi-rollout explain`. Bring them back or start a [repair run](repair.md), because a revert alone does
+  do: Find the failed machines with `capi-rollout explain`. Bring them back or start a [repair run](runbook.md#several-machines-are-down), because a revert alone does
     not help. Then resume what you paused, and submit a run with `--acknowledge`.
     **If two of three control-plane machines are down, bring one back, and do not delete any Machine.**
 G3:
@@ -279,7 +279,7 @@ G6:
 # Preflight rules
 budget-left:
   means: Machines that are not being replaced are down, and use up the budget.
-  do: Bring them back, or start a [repair run](repair.md).
+  do: Bring them back, or start a [repair run](runbook.md#several-machines-are-down).
 control-plane-size:
   means: The control plane has fewer than three machines, or would have after the commit. A single one cannot be replaced without a spare.
     `plan` also uses this tag if a commit deletes a control-plane Machine that belongs to no pool.
@@ -319,7 +319,7 @@ last-run:
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
 stopped:
-  means: A person has stopped the rollout, or has terminated or deleted a run, or the [Lease was lost](stop-and-override.md#if-the-lease-is-lost). Each pool stays held until a person's run for it passes preflight.
+  means: A person has stopped the rollout, or has terminated or deleted a run, or the [Lease was lost](runbook.md#if-the-lease-is-lost). Each pool stays held until a person's run for it passes preflight.
     No commit ends the stop, not even a revert. Neither does a run that was created before the stop, or Argo's *Retry*.
     Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
@@ -411,7 +411,7 @@ required-condition:
 stray-node:
   means: A Node has belonged to no Machine for five minutes, for example because a replaced host has started its old installation again. It
     holds nothing, and is seen only in a connected cluster.
-  do: Cordon it, and [find out what it is](repair.md#a-node-without-a-machine). **It may have the last copy of some data, or an etcd member.**
+  do: Cordon it, and [find out what it is](runbook.md#a-node-without-a-machine). **It may have the last copy of some data, or an etcd member.**
     If Cluster API never managed it, waive `stray-node/NODE`.
 expiring:
   means: A Talos credential, a certificate in a workload cluster's kubeconfig, or the certificates of a control-plane machine expire within
@@ -430,12 +430,12 @@ run-limit:
 stuck-deletion:
   means: A Machine's deletion has lasted for `stuckAfter`, or for the run's timeout if that is shorter. The message says what it waits for,
     such as the drain, a volume, a hook or the host.
-  do: "[Remove that obstacle](troubleshooting.md#a-deletion-that-does-not-end). **Storage may block a drain to protect a last copy, so skip
+  do: "[Remove that obstacle](runbook.md#a-deletion-that-does-not-end). **Storage may block a drain to protect a last copy, so skip
     a stage only if the machine's data exists elsewhere. Never remove the Machine's finalizer or an etcd hook.**"
 held-worker:
   means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, and the message says whether
     the backstop is about to replace it, or why it stays. For example, it may hold the last copy of some data, or two successors in a row have failed.
-  do: Bring the machine back. Or else [replace it](repair.md#replace-one-machine), but only once its data exists elsewhere.
+  do: Bring the machine back. Or else [replace it](runbook.md#replace-one-machine), but only once its data exists elsewhere.
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
   do: Check that the provider runs, and that nothing is paused. If the message names another Machine, that one's deletion must end first.

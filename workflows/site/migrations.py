@@ -38,7 +38,7 @@ def describe_migrations(config: Mapping[str, object]) -> Iterator[str]:
         if config.get(key) is False:
             yield (
                 f"{key}: false is ignored. A stop lasts until a person runs `capi-rollout submit`, and no commit ends "
-                "it. Remove the key (docs/stop-and-override.md)"
+                "it. Remove the key (docs/runbook.md#stop-a-run)"
             )
 
 

@@ -18,7 +18,7 @@ from guards.shared.messages.sentences import as_sentence
 from guards.shared.naming import METAL3_PAUSED, PAUSED_ANNOTATION, RETIRED_HOST
 from guards.shared.values import Ready
 
-DEAD_HOST_PAGE = "docs/repair.md#a-dead-host"
+DEAD_HOST_PAGE = "docs/runbook.md#a-dead-host"
 DISCONNECT_POWER = Step("power the host off and disconnect its power, so that it cannot rejoin with its old data")
 
 
@@ -86,7 +86,7 @@ def _general_advice(poll: Poll, machine: Machine) -> HostAdvice:
     )
     retire = (
         "keep the provider from allocating the host or powering it on, and remove any ownerReferences of the host's "
-        "object, or it is deleted too (docs/troubleshooting.md#give-up-a-host)"
+        "object, or it is deleted too (docs/runbook.md#give-up-a-host)"
     )
     repair = f"repair what keeps the provider from releasing the host of {machine.name}"
     describe = commands.kubectl(poll, f"describe {commands.format_resource(machine.infrastructure_ref)}")

@@ -1,4 +1,4 @@
-"""The rollout of docs/a-failed-rollout.md: the real steps and the real CLI on a simulated cluster.
+"""The rollout of docs/runbook.md: the real steps and the real CLI on a simulated cluster.
 
 Run as a module, it prints the HTML report of a good rollout, which docs/rollout.png shows.
 """

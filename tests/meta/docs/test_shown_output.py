@@ -1,4 +1,4 @@
-"""docs/your-first-upgrade.md and docs/a-failed-rollout.md show what the product prints.
+"""docs/your-first-upgrade.md and docs/runbook.md show what the product prints.
 
 Update the pages: UPDATE_GOLDEN=1 scripts/test tests/meta/docs/test_shown_output.py. Then check that their prose
 still fits.
@@ -94,21 +94,19 @@ def homelab() -> Iterator[Homelab]:
         yield installed
 
 
-def test_failed_rollout_shows_the_output_of_each_command(homelab: Homelab) -> None:
-    page = ROOT / "docs/a-failed-rollout.md"
-    first, second = COMMAND.findall(page.read_text(encoding="utf-8"))
+def test_runbook_shows_what_explain_prints_for_a_successor_that_stays_down(homelab: Homelab) -> None:
     homelab.git.commit(POOL, bad=(POOL, "never-ready"))
     homelab.cluster.advance(5)
-    homelab.cluster.after(45 * MINUTE, homelab.type, "capi-rollout status --cluster homelab")
     homelab.cluster.after(45 * MINUTE, partial(homelab.type, paragraphs=2), "capi-rollout explain --cluster homelab")
-    assert homelab.submit(first).exit == 4
+    assert homelab.submit("capi-rollout submit --cluster homelab").exit == 4
     assert [list(departure.machines) for departure in homelab.history.departures] == [["workers-1"]]
+    assert_shown(ROOT / "docs/runbook.md", [text for text in homelab.shown if text.startswith("$ ")])
 
     homelab.cluster.advance(5 * MINUTE)
     homelab.git.commit(POOL)
     homelab.cluster.advance(MINUTE)
-    assert second in homelab.terminal.run("capi-rollout explain --cluster homelab").text
-    assert homelab.submit(second).exit == 0
-    homelab.type("capi-rollout report --cluster homelab", paragraphs=2)
-    assert "safeguards that are off" not in "".join(homelab.shown)
-    assert_shown(page, [text for text in homelab.shown if text.startswith("$ ")])
+    after_correction = "capi-rollout submit --cluster homelab --scope workers --watch"
+    assert after_correction in homelab.terminal.run("capi-rollout explain --cluster homelab").text
+    assert homelab.submit(after_correction).exit == 0
+    replaced = [machine for departure in homelab.history.departures for machine in departure.machines]
+    assert replaced == ["workers-1", "workers-4", "workers-2", "workers-3"]

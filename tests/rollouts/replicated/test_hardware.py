@@ -67,6 +67,6 @@ def test_operator_gives_the_word_only_where_it_is_true(name: str, is_typed: bool
 
 
 def test_manual_prints_the_command_with_which_the_operator_begins() -> None:
-    manual = (Path(__file__).parents[3] / "docs/repair.md").read_text()
-    first = shlex.split(commands_in(manual.partition("\n## ")[0])[0].command)
+    manual = (Path(__file__).parents[3] / "docs/runbook.md").read_text()
+    first = shlex.split(commands_in(manual.partition("\n## Replace one machine\n")[2])[0].command)
     assert first[:5] == ["capi-rollout", "submit", "--cluster", "homelab", "--replace"]

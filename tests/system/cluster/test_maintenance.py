@@ -17,7 +17,7 @@ from tests.system.cluster.support.private_api import private_api
 
 pytestmark = pytest.mark.cluster("tools")
 
-MANUAL = Path(__file__).parents[3] / "docs/stop-and-override.md"
+MANUAL = Path(__file__).parents[3] / "docs/other-changes.md"
 
 
 @pytest.fixture(scope="module")

@@ -177,7 +177,7 @@ def _mutex_notice(holder: str, effect: str) -> Insight:
     namespace, _, name = printable(holder, 320).partition("/")
     inspect = inspection_remedy(f"wait for {name}, or check what it is doing", f"argo get -n {namespace} {name}")
     stop = Remedy(
-        f"if {name} is stuck, stop it; it may leave its work half done (docs/troubleshooting.md#a-stuck-mutex)",
+        f"if {name} is stuck, stop it; it may leave its work half done (docs/runbook.md#a-stuck-mutex)",
         f"argo stop -n {namespace} {name}",
         Risk.SAFEGUARDS,
     )
