@@ -4,7 +4,7 @@
 
 image:                         # a placeholder; set the one that you have pushed (docs/install.md)
   name: registry.example.org/capi-rollout/guards
-  tag: "0.2.0"
+  tag: "0.3.0"
 
 bundle: true                   # `install` applies the manifests; omit it if Argo CD or Flux does
 

@@ -22,7 +22,7 @@ parameter, open `parameters`. `simulator` implements the interfaces of `kube` an
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 """The version shared by the CLI, the image and the exported manifests."""
 
 __all__ = [

@@ -15,7 +15,7 @@ from ci.image import build, debian
 
 def main(words: Sequence[str] | None = None) -> int:
     top = argparse.ArgumentParser(prog="scripts/image", description=__doc__)
-    top.add_argument("--push", metavar="REF", help="such as ghcr.io/you/guards:0.2.0; log in by `skopeo login`")
+    top.add_argument("--push", metavar="REF", help="such as ghcr.io/you/guards:0.3.0; log in by `skopeo login`")
     top.add_argument("--arch", type=architectures, default=tuple(debian.MACHINES), help="default: amd64,arm64")
     arguments = top.parse_args(words)
     try:

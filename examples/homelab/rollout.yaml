@@ -2,7 +2,7 @@
 
 image:                           # replace it with your own: docs/install.md
   name: registry.example.org/capi-rollout/guards
-  tag: "0.2.0"
+  tag: "0.3.0"
 
 bundle: true
 syncPeriod: 1m                   # what `capi-rollout install` sets on Cluster API's controllers

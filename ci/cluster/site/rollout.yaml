@@ -1,5 +1,5 @@
 # The site of `scripts/cluster lab talos homelab`: machines in memory, and no Argo Events.
-image: {tag: "0.2.0"}
+image: {tag: "0.3.0"}
 clusters:
   - name: homelab
     infrastructure: {group: infrastructure.cluster.x-k8s.io, version: v1beta2, machines: DevMachine, templates: DevMachineTemplate}

@@ -186,7 +186,7 @@ spec:
     script:
       command: [python, "-m", guards, verdict]
       env: [{name: CAPI_ROLLOUT_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}]
-      image: &verdict-image registry.example.org/capi-rollout/guards:0.2.0
+      image: &verdict-image registry.example.org/capi-rollout/guards:0.3.0
       imagePullPolicy: IfNotPresent
       resources: &verdict-resources {limits: {memory: "256Mi"}, requests: {cpu: "50m", memory: "96Mi"}}
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}

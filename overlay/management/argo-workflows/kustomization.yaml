@@ -9,4 +9,4 @@ configurations:
 - capi-rollout-kustomizeconfig.yaml
 images:
 - name: registry.example.org/capi-rollout/guards
-  newTag: "0.2.0"
+  newTag: "0.3.0"

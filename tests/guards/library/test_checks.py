@@ -114,7 +114,7 @@ class Lab:
 
     def install(self, keys: dict[str, Any], **cluster: Any) -> None:
         config = {
-            "image": {"tag": "0.2.0"},
+            "image": {"tag": "0.3.0"},
             "serviceAccounts": ["guards"],
             "clusters": [{"name": "homelab", **cluster}],
         }

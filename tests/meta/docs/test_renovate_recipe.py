@@ -40,23 +40,23 @@ def test_recipe_finds_each_version_of_an_example_once(path: str) -> None:
 
 
 def test_recipe_finds_the_versions_of_its_own_page() -> None:
-    assert extract(block("yaml")) == [("kubernetes", "v1.36.1"), ("talos", "v1.13.9"), (IMAGE, "0.2.0")]
+    assert extract(block("yaml")) == [("kubernetes", "v1.36.1"), ("talos", "v1.13.9"), (IMAGE, "0.3.0")]
 
 
 def test_recipe_finds_the_digest_of_the_image() -> None:
-    assert extract(f'image:\n  name: {IMAGE}\n  tag: "0.2.0"\n  digest: {DIGEST}\n') == [(IMAGE, "0.2.0", DIGEST)]
+    assert extract(f'image:\n  name: {IMAGE}\n  tag: "0.3.0"\n  digest: {DIGEST}\n') == [(IMAGE, "0.3.0", DIGEST)]
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        f'image: {{"name": "{IMAGE}", "tag": "0.2.0"}}\n',
-        f'image: {{name: {IMAGE}, tag: "0.2.0"}}\n',
-        f"image:\n  name: {IMAGE}\n  tag: 0.2.0\n  # digest: {DIGEST}\n",
+        f'image: {{"name": "{IMAGE}", "tag": "0.3.0"}}\n',
+        f'image: {{name: {IMAGE}, tag: "0.3.0"}}\n',
+        f"image:\n  name: {IMAGE}\n  tag: 0.3.0\n  # digest: {DIGEST}\n",
     ],
 )
 def test_recipe_finds_the_image_in_other_styles(text: str) -> None:
-    assert extract(text) == [(IMAGE, "0.2.0")]
+    assert extract(text) == [(IMAGE, "0.3.0")]
 
 
 @pytest.mark.parametrize(

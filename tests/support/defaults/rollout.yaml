@@ -6,7 +6,7 @@ argo:
 
 image:                         # a placeholder; `capi-rollout install` writes the real one (docs/install.md)
   name: registry.example.org/capi-rollout/guards
-  tag: "0.2.0"                 # after a change: export --image writes it into argo-workflows/kustomization.yaml
+  tag: "0.3.0"                 # after a change: export --image writes it into argo-workflows/kustomization.yaml
   # digest: sha256:…           # pin it in production
 
 enforce: true                  # hold each machine until a run permits its removal; false: runs only watch

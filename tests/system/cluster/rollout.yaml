@@ -3,7 +3,7 @@ argo:
   namespace: argo
 image:
   name: ghcr.io/capi-rollout/guards
-  tag: "0.2.0"
+  tag: "0.3.0"
 controlPlaneProvider: talos
 # Each scenario turns on the safeguards that it tests.
 enforce: false

@@ -34,7 +34,7 @@ CONFIG = (ROOT / "rollout.yaml").read_text().replace("v1.36.1", "v1.34.1")
 TAGS = {
     "siderolabs/kubelet": ["v1.34.1", "v1.34.2", "v1.34.3-fat", "v1.35.0", "v1.36.0", "v1.37.0", "v1.38.0-rc.0"],
     "siderolabs/talosctl": ["v1.13.9", "v1.13.10", "v1.13.11-beta.0", "v1.14.0"],
-    "capi-rollout/guards": ["0.2.0", "0.2.1", "0.2.1-ssh"],
+    "capi-rollout/guards": ["0.3.0", "0.3.1", "0.3.1-ssh"],
 }
 
 
@@ -121,7 +121,7 @@ def test_self_hosted_renovate_opens_pull_requests_that_pass_verify(lab: Lab) -> 
     lab.check_out("kubernetes-1.37.x")  # too new for this Talos, so the bot's export has failed
     assert "does not match rollout.yaml" in lab.cli("verify", ".", code=3)
 
-    assert lab.check_out(image_branch(branches)) == ['tag: "0.2.1"']
+    assert lab.check_out(image_branch(branches)) == ['tag: "0.3.1"']
     assert " export --image" in lab.cli("verify", ".", code=3)
     lab.cli("export", "--image")
     committed(lab.clone)
@@ -144,13 +144,13 @@ def test_self_hosted_renovate_opens_pull_requests_that_pass_verify(lab: Lab) -> 
 def test_without_the_task_verify_fails_until_somebody_exports(lab: Lab) -> None:
     """The config file is in a folder, pins the image by its digest, and has the same version twice."""
     config_file = "metal/rollout.yaml"
-    config = CONFIG.replace('"0.2.0"\n', f'"0.2.0"\n  digest: {digest("0.2.0")}\n')
+    config = CONFIG.replace('"0.3.0"\n', f'"0.3.0"\n  digest: {digest("0.3.0")}\n')
     config = config.replace("replicas: 4\n", "replicas: 4\n        version: v1.34.1             # Kubernetes\n")
     rules = [{key: rule[key] for key in rule.keys() - {"postUpgradeTasks"}} for rule in RECIPE["packageRules"]]
     lab.publish(config_file, config, RECIPE | {"packageRules": rules})
     branches = lab.renovate()
 
-    assert lab.check_out(image_branch(branches), config_file) == ['tag: "0.2.1"', f"digest: {digest('0.2.1')}"]
+    assert lab.check_out(image_branch(branches), config_file) == ['tag: "0.3.1"', f"digest: {digest('0.3.1')}"]
     assert lab.check_out("kubernetes-1.34.x", config_file) == ["version: v1.34.2 # Kubernetes"] * 2
     for branch in (image_branch(branches), "talos-1.13.x", "kubernetes-1.34.x"):
         lab.check_out(branch)

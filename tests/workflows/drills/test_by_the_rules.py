@@ -211,7 +211,7 @@ HEALTHY = {
     "lazy": hook("if node == 'gpu':\n    import pynvml", "node: str"),
     "typing": hook("from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    import pandas"),
     "own-image": hook("import paramiko", options="image='tools:3'"),
-    "extended-image": hook("import paramiko", options="image='registry.example.org/capi-rollout/guards:0.2.0-ssh'"),
+    "extended-image": hook("import paramiko", options="image='registry.example.org/capi-rollout/guards:0.3.0-ssh'"),
     "mounted-library": hook("import sys\nsys.path.insert(0, '/opt/lib')\nimport inventory"),
     "default": hook("print(rack, successor)", "rack: str = 'a', successor: str = ''"),
     "returns-false": hook("return False"),

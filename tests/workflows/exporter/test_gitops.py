@@ -66,7 +66,7 @@ def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitop
         "overlay/management/argo-workflows/kustomization.yaml is yours and lacks:\n"
         "resources:\n- capi-rollout-workflowtemplate.yaml\n- capi-rollout-drill-workflowtemplate.yaml\n"
         "configurations:\n- capi-rollout-kustomizeconfig.yaml\n"
-        'images:\n- name: registry.example.org/capi-rollout/guards\n  newTag: "0.2.0"\n'
+        'images:\n- name: registry.example.org/capi-rollout/guards\n  newTag: "0.3.0"\n'
     )
 
 
@@ -237,12 +237,12 @@ def test_export_fails_if_the_users_kustomization_pins_a_different_image_tag_than
     mine.write_text(PINNED)
     before = sorted(gitops.rglob("*"))
 
-    with pytest.raises(OtherImage, match=r"at 9\.9\.0, the config file at 0\.2\.0.*capi-rollout export --image"):
+    with pytest.raises(OtherImage, match=r"at 9\.9\.0, the config file at 0\.3\.0.*capi-rollout export --image"):
         export(site, gitops)
     assert sorted(gitops.rglob("*")) == before
 
     export(site, gitops, image=True)
-    assert mine.read_text() == PINNED.replace("newTag: 9.9.0", 'newTag: "0.2.0"')
+    assert mine.read_text() == PINNED.replace("newTag: 9.9.0", 'newTag: "0.3.0"')
     export(site, gitops)
 
 
@@ -252,15 +252,15 @@ def test_export_warns_that_renovate_skips_a_kustomize_image_entry_with_separate_
 ) -> None:
     mine = gitops / MANAGEMENT / "argo-workflows/kustomization.yaml"
     digest = "sha256:" + "a" * 64
-    mine.write_text(f"images:\n- name: {site.image.name}\n  newTag: 0.2.0\n  digest: {digest}\n")
+    mine.write_text(f"images:\n- name: {site.image.name}\n  newTag: 0.3.0\n  digest: {digest}\n")
     same = site.model_copy(update={"image": site.image.model_copy(update={"digest": digest})})
 
     (note,) = (each for each in export(same, gitops).notes if "pins" in each)
     assert "Renovate skips such an entry" in note
-    assert note.endswith(f'newTag: "0.2.0@{digest}"')
+    assert note.endswith(f'newTag: "0.3.0@{digest}"')
     export(site, gitops, image=True)
 
-    assert yaml.safe_load(mine.read_text())["images"] == [{"name": site.image.name, "newTag": "0.2.0"}]
+    assert yaml.safe_load(mine.read_text())["images"] == [{"name": site.image.name, "newTag": "0.3.0"}]
 
 
 @pytest.mark.thorough

@@ -36,7 +36,7 @@ CLUSTERS = [
     EDGE | {"name": "shop", "trigger": False},
     EDGE | {"name": "lab"},
 ]
-CONFIG = {"image": {"tag": "0.2.0"}, "enforce": True, "serviceAccounts": ["submitter", "guards"], "clusters": CLUSTERS}
+CONFIG = {"image": {"tag": "0.3.0"}, "enforce": True, "serviceAccounts": ["submitter", "guards"], "clusters": CLUSTERS}
 FLEET = Site.model_validate(CONFIG)
 
 

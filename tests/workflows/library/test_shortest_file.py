@@ -14,7 +14,7 @@ from workflows.cli import app
 pytestmark = [pytest.mark.thorough, pytest.mark.filterwarnings("error")]
 
 SHORTEST = """\
-image: {name: registry.lab.internal/guards, tag: "0.2.0"}
+image: {name: registry.lab.internal/guards, tag: "0.3.0"}
 clusters:
   - name: lab
 """

@@ -25,7 +25,7 @@ def site(tmp_path, monkeypatch):
 
     def write(cluster=None, **keys):
         clusters = [{"name": "lab", "infrastructure": METAL} | (cluster or {})]
-        config = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.0"}, "clusters": clusters}
+        config = {"image": {"name": "registry.acme.test/guards", "tag": "0.3.0"}, "clusters": clusters}
         (tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config | keys))
         return tmp_path / "rollout.yaml"
 
@@ -265,7 +265,7 @@ def test_result_that_may_mislead_comes_with_a_warning(site, keys, arguments, war
     assert caught[0].filename == __file__
 
 
-NEW_IMAGE = {"image": {"name": "registry.acme.test/guards", "tag": "0.2.1"}}
+NEW_IMAGE = {"image": {"name": "registry.acme.test/guards", "tag": "0.3.1"}}
 
 
 def read_files(folder):
@@ -274,7 +274,7 @@ def read_files(folder):
 
 @pytest.mark.parametrize(
     ("keys", "warning"),
-    [(NEW_IMAGE, "export fails: .* pins .* at 0.2.0"), ({"secrets": ["a.sops.yaml"]}, "yours and lacks:\ngenerators")],
+    [(NEW_IMAGE, "export fails: .* pins .* at 0.3.0"), ({"secrets": ["a.sops.yaml"]}, "yours and lacks:\ngenerators")],
 )
 def test_conflict_with_the_overlay_causes_a_warning_and_no_write(site, tmp_path, keys, warning):
     export(site(), tmp_path)

@@ -70,7 +70,7 @@ workers = [
 ]
 
 SITE = Site(
-    image=Image(name="registry.test/guards", tag="0.2.0"),
+    image=Image(name="registry.test/guards", tag="0.3.0"),
     argo=Argo(namespace="workflows", instance_id="metal"),
     events=Events(event_bus=EventBus(jetstream=JetStream(version="2.10.29"))),
     notify=Notification(receiver="ntfy"),

@@ -48,7 +48,7 @@ def follow_advice() -> None:
     assert result.exit_code == 0, result.output
 
 
-@pytest.mark.parametrize("edit", [KUBERNETES, TALOS, SIZE, NEW_POOL, ('"0.2.0"', '"0.2.1"')], ids=str)
+@pytest.mark.parametrize("edit", [KUBERNETES, TALOS, SIZE, NEW_POOL, ('"0.3.0"', '"0.3.1"')], ids=str)
 def test_change_of_only_the_config_fails_until_it_is_exported(edit: tuple[str, str]) -> None:
     assert found() == []
     change(CONFIG, *edit)
@@ -142,7 +142,7 @@ def test_patches_and_image_pins_in_your_kustomizations_do_not_count() -> None:
     with (POOLS / "kustomization.yaml").open("a") as file:
         file.write("patches:\n- target: {kind: MachineDeployment}\n")
         file.write("  patch: '[{op: replace, path: /spec/replicas, value: 6}]'\n")
-    change(Path("overlay/management/argo-workflows/kustomization.yaml"), "0.2.0", "0.2.1")
+    change(Path("overlay/management/argo-workflows/kustomization.yaml"), "0.3.0", "0.3.1")
     assert found() == []
 
 

@@ -142,7 +142,7 @@ def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_pat
 @pytest.mark.parametrize(
     "change",
     [
-        {"image": {"name": "registry.example.org/capi-rollout/guards", "tag": "0.2.1"}},
+        {"image": {"name": "registry.example.org/capi-rollout/guards", "tag": "0.3.1"}},
         {"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}},
         {"windows": ["sun 22:00 6h"]},
         {"parameters": {"workersTimeout": "90m"}},

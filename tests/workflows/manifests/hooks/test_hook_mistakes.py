@@ -50,7 +50,7 @@ def test_import_that_the_step_image_lacks_is_rejected(body: str, module: str, tm
         said(tmp_path, code(body))
 
 
-@pytest.mark.parametrize(("name", "tag"), [("guards", "0.2.0-ssh"), ("guards-with-ssh", "0.2.0")])
+@pytest.mark.parametrize(("name", "tag"), [("guards", "0.3.0-ssh"), ("guards-with-ssh", "0.3.0")])
 def test_import_only_warns_if_the_step_image_may_be_extended(name: str, tag: str, tmp_path: Path) -> None:
     image = {"name": f"registry.example.org/{name}", "tag": tag}
     site = Site.load(written(tmp_path, {BEFORE: [MINE]}, code("import paramiko"), image=image))

@@ -53,16 +53,16 @@ def test_export_fails_instead_of_reverting_a_renovate_image_update(pinned: tuple
     site, root = pinned
     text = (root / PATH).read_text()
     (dependency,) = found(str(PATH), text)
-    (root / PATH).write_text(bumped(text, dependency, "0.2.0", site.image.digest and NEW))
+    (root / PATH).write_text(bumped(text, dependency, "0.3.0", site.image.digest and NEW))
 
-    with pytest.raises(OtherImage, match=r"pins registry\.example\.org/capi-rollout/guards at 0\.2\.0"):
+    with pytest.raises(OtherImage, match=r"pins registry\.example\.org/capi-rollout/guards at 0\.3\.0"):
         export(site, root)
 
-    updated = Image(name=NAME, tag="0.2.0", digest=site.image.digest and NEW)
+    updated = Image(name=NAME, tag="0.3.0", digest=site.image.digest and NEW)
     exported = export(site.model_copy(update={"image": updated}), root)
     assert (exported.todos, exported.notes) == ((), ())
     (after,) = found(str(PATH), (root / PATH).read_text())
-    assert (after.version, after.digest) == ("0.2.0", site.image.digest and NEW)
+    assert (after.version, after.digest) == ("0.3.0", site.image.digest and NEW)
 
 
 @pytest.mark.thorough
@@ -72,9 +72,9 @@ def test_every_step_uses_the_new_image_after_renovate_updates_the_pin(
     _, root = pinned
     text = (root / PATH).read_text()
     (dependency,) = found(str(PATH), text)
-    (root / PATH).write_text(bumped(text, dependency, "0.2.0", NEW))
+    (root / PATH).write_text(bumped(text, dependency, "0.3.0", NEW))
 
-    assert images(kustomize, root) == [f"{NAME}:0.2.0@{NEW}"] * 8
+    assert images(kustomize, root) == [f"{NAME}:0.3.0@{NEW}"] * 8
 
 
 def test_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fields() -> None:
