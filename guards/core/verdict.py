@@ -21,7 +21,7 @@ from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Remedy, sort_by_risk
 from guards.shared.messages.rules import RuleId, StoredRuleId
 from guards.shared.messages.text import printable, truncate_bytes
-from guards.shared.stored import stored_as, stored_size
+from guards.shared.stored import not_stored, stored_as, stored_size
 
 _NO_RULE: StoredRuleId = ""
 
@@ -46,6 +46,14 @@ class Decision(StrEnum):
     REFUSED = "refused"
 
 
+class Level(StrEnum):
+    """How much attention a finding needs, the most first."""
+
+    ERROR = "error"
+    WARNING = "warning"
+    INFO = "info"
+
+
 @dataclass(frozen=True, slots=True)
 class Finding:
     """What a rule reports: a cause, and what can be done about it. Field names are stored: never rename one."""
@@ -66,9 +74,36 @@ class Finding:
     """An ID among the findings of the same rule, such as the key of a wait or the waiver of a precondition."""
     summary: str = dataclasses.field(default="", compare=False)
     """The cause as a notification or `status` words it, without the subject. Empty if `text` serves for that."""
+    level: Annotated[Level, not_stored()] = dataclasses.field(default=Level.INFO, compare=False)
+    """How a command marks it. This field and those below serve the commands, and a run does not store them."""
+    impact: Annotated[str, not_stored()] = dataclasses.field(default="", compare=False)
+    """The consequence for the rollout, in whole sentences."""
+    avoid: Annotated[tuple[str, ...], not_stored()] = dataclasses.field(default=(), compare=False)
+    """What an operator must not do while it lasts."""
+    since: Annotated[datetime | None, not_stored()] = dataclasses.field(default=None, compare=False)
 
     def __str__(self) -> str:
         return sentences.format_findings([self])
+
+    @property
+    def cause(self) -> str:
+        """The subject and the text, as a command prints them."""
+        if self.summary:
+            return self.summary
+        return f"{self.machine} {self.text}" if self.machine else ": ".join(filter(None, (self.subject, self.text)))
+
+    @property
+    def commands(self) -> tuple[str, ...]:
+        """The commands of the remedies, the safest first."""
+        return tuple(dict.fromkeys(command for remedy in sort_by_risk(self.remedies) for command in remedy.commands))
+
+    @property
+    def is_problem(self) -> bool:
+        return self.level is not Level.INFO
+
+    def about_machine(self, name: str) -> Finding:
+        """Return the finding with this Machine as its subject, if there is one. Its `cause` stays the same."""
+        return replace(self, subject=f"Machine {name}", summary=self.cause) if name else self
 
     @property
     def text_with_remedies(self) -> str:
@@ -337,6 +372,11 @@ class Result:
         if not pause_commands:
             return reason
         return reason.removesuffix(".") + printable(pause_commands, limit)
+
+
+def sort_by_severity(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    worst_first = list(Level)
+    return tuple(sorted(findings, key=lambda finding: worst_first.index(finding.level)))
 
 
 def collect_remedies(findings: Iterable[Finding]) -> tuple[Remedy, ...]:

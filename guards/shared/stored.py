@@ -19,6 +19,11 @@ def stored_as(key: str) -> Any:
     return Field(alias=key)
 
 
+def not_stored() -> Any:
+    """Declare a dataclass field that has no JSON key. It has its default after a read."""
+    return Field(exclude=True)
+
+
 @cache
 def stored_key(field: dataclasses.Field[Any]) -> str:
     """Return the JSON key of a dataclass field: the one given to `stored_as`, or else its name."""

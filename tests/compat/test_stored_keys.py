@@ -4,6 +4,7 @@ import json
 from dataclasses import fields
 from pathlib import Path
 from pkgutil import resolve_name
+from typing import get_args
 
 import pytest
 from pydantic import TypeAdapter
@@ -34,8 +35,13 @@ def test_every_released_key_still_has_a_field(class_name):
 def test_pydantic_uses_the_stored_keys(class_name, mode):
     stored_class = resolve_name(class_name)
     definitions = TypeAdapter(list[stored_class]).json_schema(mode=mode)["$defs"]
+    keys = [stored_key(field) for field in fields(stored_class) if mode == "validation" or _is_stored(field)]
 
-    assert list(definitions[stored_class.__name__]["properties"]) == list(map(stored_key, fields(stored_class)))
+    assert list(definitions[stored_class.__name__]["properties"]) == keys
+
+
+def _is_stored(field):
+    return not any(getattr(annotation, "exclude", False) for annotation in get_args(field.type))
 
 
 @pytest.mark.parametrize("class_name", [name for name in RELEASED_KEYS if name.startswith(WRITTEN_BY_FIELD_NAME)])

@@ -59,7 +59,7 @@ from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
-from workflows.live.insight import Insight, sort_by_severity
+from workflows.live.insight import Insight, as_finding, sort_by_severity
 from workflows.terminal import shell
 
 __all__ = [
@@ -218,7 +218,7 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
     return RangeAnalysis(
         revision_range=revision_range,
         rollouts_by_cluster=rollouts,
-        notices=sort_by_severity((*notices, *gate_notices)),
+        notices=sort_by_severity(map(as_finding, (*notices, *gate_notices))),
         worker_order_by_gated_cluster=coverage.gated_clusters,
         reductions_by_cluster=reductions,
         growths_by_cluster=find_pool_growths(after, before),

@@ -15,52 +15,20 @@ A run *completes a revert* if it replaces a machine that still has the spec of a
 
 from collections.abc import Callable, Iterable
 from datetime import datetime
-from enum import StrEnum
-from typing import Annotated, Any
+from typing import Any
 
-from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, TypeAdapter, model_validator
+from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, model_validator
 
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.model import Snapshot
 from guards.core.verdict import Finding
+from guards.core.verdict import Level as Level
 from guards.shared.messages import sentences
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import cli_hint
-from guards.shared.messages.remedies import Remedy, Risk, remedy_to_json, sort_by_risk
+from guards.shared.messages.remedies import Remedy, Risk, sort_by_risk
 from guards.shared.messages.text import split_clauses
-from workflows.live.base_document import Document
-
-
-class Level(StrEnum):
-    ERROR = "error"
-    WARNING = "warning"
-    INFO = "info"
-
-
-class StepDocument(Document):
-    """An instruction that comes before a remedy's own."""
-
-    text: str
-    command: str
-    """Empty if the step is done by hand or in git."""
-
-
-class RemedyDocument(Document):
-    """One thing that an operator can do."""
-
-    text: str
-    command: str
-    """Empty if it is done by hand or in git."""
-    loss: Risk
-    first: tuple[StepDocument, ...]
-    """The steps that must come before it, in order."""
-
-
-def _as_documents(remedies: tuple[Remedy, ...]) -> tuple[RemedyDocument, ...]:
-    return tuple(RemedyDocument.model_validate(remedy_to_json(remedy)) for remedy in remedies)
-
-
-Remedies = Annotated[tuple[Remedy, ...], PlainSerializer(_as_documents)]
+from workflows.live.output.findings import Remedies as Remedies
 
 
 class Insight(BaseModel):
@@ -164,6 +132,16 @@ def notice_from_finding(level: Level, finding: Finding, **overrides: Any) -> Ins
         "routine": finding.key == ROUTINE_WAIT_KEY,
     }
     return Insight(level=level, rule=finding.rule, remedies=finding.remedies, **fields)
+
+
+def as_finding(notice: Insight | Finding) -> Finding:
+    if isinstance(notice, Finding):
+        return notice
+    actions = notice.runs or notice.commands
+    remedies = notice.remedies or tuple(Remedy("", action, Risk.NOTHING) for action in actions)
+    key = f"unchecked {notice.unchecked_object}" if notice.unchecked_object else notice.key
+    fields = {"level": notice.level, "impact": notice.impact, "since": notice.since, "key": key}
+    return Finding(notice.rule, notice.cause or notice.what, remedies=remedies, **fields).about_machine(notice.machine)
 
 
 def sort_by_severity(insights: Iterable[Insight]) -> tuple[Insight, ...]:

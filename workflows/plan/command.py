@@ -30,8 +30,8 @@ from workflows.terminal.problem import CommandError
 from workflows.terminal.target import passed_flags, unused_flag_warnings
 
 if TYPE_CHECKING:
+    from guards.core.verdict import Finding
     from workflows.gitops.range_analysis import RangeAnalysis
-    from workflows.live.insight import Insight
     from workflows.plan.model import Commits, Plan
     from workflows.plan.preview import RunPreview
 
@@ -135,7 +135,7 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> R
         raise CommandError(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
 
 
-def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> tuple[RunPreview, tuple[Insight, ...]]:
+def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> tuple[RunPreview, tuple[Finding, ...]]:
     """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
     from guards.kube.lease.lock import UnreadableLease
     from workflows.plan.ahead import preview_run, read_certificate_expiry

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
+from guards.core.verdict import Finding
 from guards.shared.argo.hooks import HooksByPool, Phase, select_hook_names
-from workflows.live.insight import Insight, Level
 
 
-def planned_hook_notices(hooks: HooksByPool) -> Iterator[Insight]:
+def planned_hook_notices(hooks: HooksByPool) -> Iterator[Finding]:
     """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:
@@ -15,7 +15,7 @@ def planned_hook_notices(hooks: HooksByPool) -> Iterator[Insight]:
         if labels:
             phases.append(f"{phase} {', '.join(labels)}")
     if phases:
-        yield Insight(level=Level.INFO, what=f"hooks: {'; '.join(phases)}")
+        yield Finding("", f"hooks: {'; '.join(phases)}")
 
 
 def _merge_hook_orders(hooks: HooksByPool, phase: Phase) -> list[str]:

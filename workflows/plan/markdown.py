@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator
 
+from guards.core.verdict import Finding, Level
 from guards.shared.messages.text import printable
-from workflows.live.insight import Insight, Level
-from workflows.live.output.screen import LEVEL_MARKS
+from workflows.live.output.screen import LEVEL_MARKS, instructions
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans
@@ -71,18 +71,18 @@ def _resizing_row(pool: PoolRemoval | PoolAddition, description: str) -> str:
     return _row(_escape(f"{pool.kind} {pool.name}"), description, _escape(pool.why))
 
 
-def _notice_lines(notice: Insight) -> Iterator[str]:
+def _notice_lines(notice: Finding) -> Iterator[str]:
     """Yield a notice as a list item, with its commands in a code block below it."""
     symbol, _style = LEVEL_MARKS[notice.level]
     mark = "" if notice.level is Level.INFO else f"{symbol} "
-    cause = f"{notice.what} [{notice.rule}]" if notice.rule else notice.what
+    cause = f"{notice.cause} [{notice.rule}]" if notice.rule else notice.cause
     text = ". ".join(sentence for sentence in (cause, notice.impact) if sentence)
     yield f"- {mark}{_escape(text)}"
 
-    if notice.commands:
-        yield ""
-        for line in ("```sh", *notice.commands, "```"):
-            yield f"  {line}"
+    for instruction, commands in instructions(notice.remedies):
+        yield f"  {_escape(instruction)}"
+        if commands:
+            yield from (f"  {line}" for line in ("```sh", *commands, "```"))
 
 
 def _table(heading: tuple[str, ...], rows: list[str]) -> list[str]:

@@ -4,8 +4,8 @@ from datetime import datetime
 
 from guards.parameters import Scope
 from workflows.live.base_document import Document
-from workflows.live.insight import Insight
 from workflows.live.output.document import TimeLeft
+from workflows.live.output.findings import Findings
 from workflows.live.output.gate_status import GateStatus
 
 
@@ -109,7 +109,7 @@ class Plan(Document):
 
     If `enforced` is true they are listed in rollout order; otherwise they roll out in parallel.
     """
-    insights: tuple[Insight, ...]
+    insights: Findings
     enforced: bool = False
     """True if the admission policy blocks each machine's removal until a run permits it."""
     gate: GateStatus | None = None
@@ -138,7 +138,7 @@ class Commits(Document):
     """The exit code of the `plan` command. It is 3 if the rollout is not feasible."""
     clusters: tuple[Plan, ...]
     """The clusters that have machines to replace, remove or add."""
-    insights: tuple[Insight, ...]
+    insights: Findings
     unread: tuple[str, ...] = ()
     """Changes that may replace machines but that `plan` could not evaluate.
 

@@ -10,7 +10,6 @@ from guards.core.verdict import Finding, Result
 from guards.shared.durations import parse_duration
 from guards.shared.naming import RUN_DEADLINE
 from workflows.live.gate import are_all_pools_gated
-from workflows.live.insight import Insight
 from workflows.live.situation import Situation
 
 if TYPE_CHECKING:  # `doctor` imports this module, and does not need the analysis of git
@@ -33,7 +32,7 @@ class RunPreview:
     refusals: tuple[Finding, ...]  # empty if preflight would not refuse the run
     is_self_managed: bool | None  # None if the Nodes cannot be read
     revision_range: str = ""  # previewed as if its commits were applied; empty if there is none
-    git_notices: tuple[Insight, ...] = ()  # the problems in the manifests of those commits
+    git_notices: tuple[Finding, ...] = ()  # the problems in the manifests of those commits
     commit_outcomes: tuple[PreconditionOutcome, ...] = ()
     """The preconditions that did not pass for the commits' next machines, given the machines that run now."""
     other_cluster_pool_names: tuple[str, ...] = ()  # the pools of other Clusters that the commits change too

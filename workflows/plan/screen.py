@@ -9,7 +9,7 @@ from textwrap import wrap
 
 from guards.core.wording.phrases import format_count
 from guards.shared.messages.text import printable
-from workflows.live.output.screen import StyledLine, render_notice
+from workflows.live.output.screen import StyledLine, render_finding
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
 from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
 from workflows.plan.summaries import (
@@ -58,7 +58,7 @@ def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[Style
 
     now = document.looked_at if isinstance(document, Plan) else None
     for notice in collapse_repeated_notices(document):
-        yield render_notice(notice, now, width)
+        yield render_finding(notice, now, width)
 
 
 def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:

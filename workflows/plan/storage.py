@@ -7,6 +7,7 @@ and the permissions that they need. The plan spells these out, so that the user 
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
+from guards.core.verdict import Finding, Level
 from guards.kube.errors import KubeError
 from guards.kube.fields import describe_object
 from guards.kube.ports import ManagementCluster
@@ -16,21 +17,20 @@ from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import AccessRule
 from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
 from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
-from workflows.live.insight import Insight, Level
 from workflows.site.storage_levels import storage_entry_checks
 
 _CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 _ALL_NAMESPACES = ""
 
 
-def storage_entry_notices(entries: tuple[StorageEntry, ...]) -> Iterator[Insight]:
+def storage_entry_notices(entries: tuple[StorageEntry, ...]) -> Iterator[Finding]:
     """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
     for entry in entries:
         for text in _describe_entry(entry):
-            yield Insight(level=Level.INFO, what=f"{entry.name}: {text}")
+            yield Finding("", f"{entry.name}: {text}")
 
 
-def in_place_update_notices(cluster: ManagementCluster, entries: tuple[StorageEntry, ...]) -> Iterator[Insight]:
+def in_place_update_notices(cluster: ManagementCluster, entries: tuple[StorageEntry, ...]) -> Iterator[Finding]:
     """Warn if a cluster has storage entries while Cluster API's core controller may update machines in place."""
     if not entries:
         return
@@ -45,16 +45,12 @@ def in_place_update_notices(cluster: ManagementCluster, entries: tuple[StorageEn
     for controller in controllers:
         if has_feature_gate(controller, IN_PLACE_FEATURE):
             text = f"{IN_PLACE_FEATURE} is on in {describe_object(controller)}, and this cluster has a storage entry"
-            yield Insight(level=Level.WARNING, what=text, impact=f"{IN_PLACE_DRAIN_WARNING}.")
+            yield Finding("", text, level=Level.WARNING, impact=f"{IN_PLACE_DRAIN_WARNING}.")
             return
 
 
-def _unknown_feature_gate_notice(reason: str) -> Insight:
-    return Insight(
-        level=Level.INFO,
-        what=f"Whether {IN_PLACE_FEATURE} is on is unknown: {reason}",
-        impact=f"{IN_PLACE_DRAIN_WARNING}.",
-    )
+def _unknown_feature_gate_notice(reason: str) -> Finding:
+    return Finding("", f"Whether {IN_PLACE_FEATURE} is on is unknown: {reason}", impact=f"{IN_PLACE_DRAIN_WARNING}.")
 
 
 def _describe_entry(entry: StorageEntry) -> Iterator[str]:

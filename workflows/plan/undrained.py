@@ -14,6 +14,7 @@ from guards.checks.outcome import UnusableCredential
 from guards.checks.session import WorkloadCluster
 from guards.core.gate.conditions.drains import drains_pool
 from guards.core.gate.machines.outdated import is_outdated
+from guards.core.verdict import Finding, Level
 from guards.core.wording.phrases import format_count
 from guards.drain.pods import has_claims, is_application, workload_of
 from guards.kube.api.client import Client
@@ -24,7 +25,6 @@ from guards.parameters import Scope
 from guards.probes.circumstances import deletes_nodes_at_once
 from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE, POD
-from workflows.live.insight import Insight, Level
 from workflows.plan.preview import RunPreview
 
 _CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
@@ -65,7 +65,7 @@ class _Application(NamedTuple):
     name: str
 
 
-def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[Insight]:
+def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[Finding]:
     """Warn if the rollout replaces control-plane machines whose applications get no drain."""
     snapshot = preview.poll.snapshot
     control_planes = [pool for pool in preview.poll.pools if pool.scope is Scope.CONTROL_PLANE]
@@ -77,9 +77,10 @@ def undrained_node_notices(management: Client, preview: RunPreview) -> Iterator[
     workload_cluster = WorkloadCluster(snapshot.cluster.namespace, snapshot.cluster.name, secret_reader)
     workloads = read_control_plane_workloads(management, workload_cluster, manages_itself=bool(preview.is_self_managed))
     if workloads.warning_message:
-        yield Insight(
+        yield Finding(
+            "",
+            workloads.warning_message,
             level=Level.INFO if workloads.read_error else Level.WARNING,
-            what=workloads.warning_message,
             impact=f"{_NO_DRAIN_IMPACT}; see {DRAIN_DOCS}",
         )
 

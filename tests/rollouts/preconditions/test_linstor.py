@@ -269,7 +269,7 @@ def test_kept_disks_under_sidero_hold_the_machines_with_pools(api):
 
 def test_plan_shows_each_warning_once(api):
     insights = planned(Live("cp", "w", workers={"w": 4}))
-    assert ["warning: " in insight.what for insight in insights] == [True, True]
+    assert ["warning: " in insight.cause for insight in insights] == [True, True]
 
 
 def test_drill_names_a_setting_that_holds_and_passes_despite_warnings(api):

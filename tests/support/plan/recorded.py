@@ -6,11 +6,11 @@ from functools import cache
 from pathlib import Path
 
 from ci.cluster.edits.generate import Edit
+from guards.core.verdict import Level
 from workflows.gitops.accounting.model import GitRange
 from workflows.gitops.loading import load_tree
 from workflows.gitops.range_analysis import analyze_range
 from workflows.gitops.repository.documents import DocumentCache
-from workflows.live.insight import Level
 
 FOLDER = Path(__file__).parents[2] / "workflows" / "gitops" / "edits" / "recorded"
 FILES = sorted(str(each.relative_to(FOLDER)) for each in FOLDER.glob("*/*.jsonl"))

@@ -40,13 +40,13 @@ def test_run_parameter_and_plan_have_the_order_of_the_template(config):
     assert list(select_hook_names(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
     assert select_hook_names(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
     (insight,) = planned_hook_notices(listed)
-    assert insight.what.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
+    assert insight.cause.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
 
 
 def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
     pools = {"x": ["a"], "y": ["b"], "z": ["b", "a"]}
     (insight,) = planned_hook_notices({pool: {Phase.AFTER_MACHINE: tuple(names)} for pool, names in pools.items()})
-    assert insight.what == "hooks: afterMachine b (y, z), a (x, z)"
+    assert insight.cause == "hooks: afterMachine b (y, z), a (x, z)"
 
 
 def test_drill_calls_a_marked_hook_after_the_storage_step(config):

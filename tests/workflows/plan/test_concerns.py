@@ -29,7 +29,7 @@ def ahead(simulation: Person | None = None, **changes: str) -> RunPreview:
 
 
 def said(found: RunPreview) -> str:
-    return "\n".join(f"{each.level} {each.what} {each.impact}" for each in collect_plan_notices(found))
+    return "\n".join(f"{each.level} {each.cause} {each.impact}" for each in collect_plan_notices(found))
 
 
 def of_cluster_named(name: str, namespace: str = "default") -> dict[str, Any]:
@@ -133,7 +133,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
 def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
     found = build_live_plan(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
-    assert "until the whole control plane" in found.insights[0].what
+    assert "until the whole control plane" in found.insights[0].cause
 
 
 def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> None:
@@ -142,7 +142,7 @@ def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> Non
     simulation.advance(600)
     found = build_live_plan(ahead(simulation))
     assert (found.exit, found.decision, len(found.insights)) == (3, "unhealthy", 1)
-    assert found.insights[0].what.startswith("unhealthy: Cluster default/homelab: nothing is outdated but")
+    assert found.insights[0].cause.startswith("unhealthy: Cluster default/homelab: nothing is outdated but")
 
 
 @pytest.mark.thorough

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.verdict import Level
 from guards.kube.access import WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.ports import Object
 from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
-from workflows.live.insight import Level
 from workflows.live.notices.collect import collect_notices
 from workflows.plan.ahead import preview_run
 from workflows.plan.concerns import collect_plan_notices

@@ -151,5 +151,5 @@ def test_plan_promises_a_run_only_if_the_trigger_watches_a_served_api_version(
     site = load(tmp_path / "rollout.yaml")
     text = f"{pools(version)}---\n{yaml.safe_dump_all([*build_gate_files(site)[POLICY_FILE], template.build(site)])}"
     found = of_files(change(tmp_path / "tree", text, {"lab/all.yaml": text.replace("v1.35.1", "v1.35.2")}))
-    (start,) = (each for each in found.insights if "has a gate" in each.what)
+    (start,) = (each for each in found.insights if "has a gate" in each.cause)
     assert ("Its change triggers a run" in start.impact) is is_promised

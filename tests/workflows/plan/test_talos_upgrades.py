@@ -158,7 +158,7 @@ def test_an_unknown_etcd_holds_nothing_and_is_reported(lab: Live) -> None:
     commit(lab, f"{NEW}+latest", "cp")
     plan = lab.planned()
     assert errors(plan) == []
-    assert ["not checked" in each.what for each in plan.insights if each.rule == "downgrade"] == [True]
+    assert ["not checked" in each.cause for each in plan.insights if each.rule == "downgrade"] == [True]
     assert "not checked" in lab.run(40, until=lambda: lab.grants).logged("downgrade")
     assert lab.grants
 
@@ -212,7 +212,7 @@ def test_plan_of_a_commit_warns_offline_and_decides_with_the_cluster(
     upgrade_until(lab, successor)
     commits = analysis(lab, tmp_path, talos_spec(lab.pool("cp"), revision))
     (warning,) = (each for each in commits.notices if each.rule == "downgrade")
-    assert (warning.level, "revert only the workers" in warning.what) == ("warning", True)
+    assert (warning.level, "revert only the workers" in warning.cause) == ("warning", True)
 
     live = replace(reader(lab), mode=DetectedMode(is_enforcing=True))
     asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references", waive=waive)
@@ -224,8 +224,8 @@ def test_plan_of_a_commit_warns_of_an_edit_to_kube_proxy_at_its_patch(lab: Live,
     spec = talos_spec(lab.pool("cp"), OLD)
     spec["strategicPatches"].append("cluster: {proxy: {mode: ipvs}}")
     (warning,) = (each for each in analysis(lab, tmp_path, spec).notices if each.rule == "no-effect")
-    line = int(warning.what.split()[0].rpartition(":")[2])
-    assert (warning.level, "talosctl upgrade-k8s" in warning.what) == ("warning", True)
+    line = int(warning.cause.split()[0].rpartition(":")[2])
+    assert (warning.level, "talosctl upgrade-k8s" in warning.cause) == ("warning", True)
     assert "ipvs" in (tmp_path / "cp.yaml").read_text().splitlines()[line - 1]
 
 
@@ -241,4 +241,4 @@ def test_plan_of_a_commit_that_drops_the_patch_for_another_cni_warns_of_flannel(
     live = replace(reader(lab), mode=DetectedMode(is_enforcing=True))
     asked = live.poller.observer.parameters = parameters(enforce="true", preconditions="references")
     for insights in (commits.notices, build_live_plan(preview_run(live, asked, commits)).insights):
-        assert [(each.rule, each.level) for each in insights if "Flannel" in each.what] == [("talos-patch", "warning")]
+        assert [(each.rule, each.level) for each in insights if "Flannel" in each.cause] == [("talos-patch", "warning")]

@@ -15,7 +15,7 @@ SLOW = query("ceph") | {"stableFor": "2h"}
 
 
 def by_rule(found: Commits) -> dict[str, str]:
-    return {each.rule: each.what for each in found.insights if each.rule}
+    return {each.rule: each.cause for each in found.insights if each.rule}
 
 
 def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_path: Path) -> None:
@@ -28,7 +28,7 @@ def test_plan_lists_windows_soak_times_approvals_health_checks_and_hooks(tmp_pat
         "approval": "homelab: The run stops after the first machine of homelab-workers",
         "check": "homelab: checks that must pass before each machine: ceph for 2h",
     }
-    assert "homelab: hooks: beforeMachine snapshot" in [each.what for each in found.insights]
+    assert "homelab: hooks: beforeMachine snapshot" in [each.cause for each in found.insights]
     assert {each.level for each in found.insights} == {"info"}
 
 
@@ -63,4 +63,4 @@ def test_too_short_maintenance_window_does_not_make_plan_infeasible_in_watch_mod
 
 def test_plan_warns_that_it_cannot_predict_delays_if_the_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
     found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
-    assert ["not checked" in each.what for each in found.insights if each.level == "warning"] == [True]
+    assert ["not checked" in each.cause for each in found.insights if each.level == "warning"] == [True]

@@ -8,11 +8,12 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.request_record import Origin
+from guards.core.verdict import Finding
 from guards.core.wording.phrases import join_truncated
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Purpose, Remedy, Risk
-from guards.shared.messages.sentences import as_sentence, group_instructions, revert_introduction
+from guards.shared.messages.sentences import as_sentence, group_instructions, revert_introduction, with_connecting_words
 from guards.shared.messages.text import printable, split_clauses
 from workflows.live.insight import Insight, Level
 from workflows.live.output.document import MachineStatus, RunStatus, Status
@@ -251,6 +252,29 @@ def _table(rows: Sequence[tuple[str, ...]], styles: Sequence[str], width: int) -
 
 def _styled(lines: Sequence[str], style: str = _PLAIN_STYLE) -> list[StyledLine]:
     return [(line, style) for line in lines]
+
+
+def render_finding(finding: Finding, now: datetime | None, width: int) -> Iterator[StyledLine]:
+    """Yield a finding's cause, impact and remedies. With `now`, it says how long it has lasted."""
+    mark, style = LEVEL_MARKS[finding.level]
+    cause = printable(finding.cause, _MAX_MESSAGE_CHARS)
+    if finding.since and now:
+        cause += f" (for {format_rough_duration(now - finding.since)})"
+    if finding.rule:
+        cause += f" [{finding.rule}]"
+    yield from _styled(wrap_text(f"{mark} {cause}", width), style)
+    yield from _styled(wrap_text(f"  {finding.impact}", width))
+    for text, commands in instructions(finding.remedies):
+        yield from _styled(wrap_text(f"  {printable(text, _MAX_MESSAGE_CHARS)}", width))
+        yield from _styled([f"    {with_invoked_name(command)}" for command in commands], COMMAND_STYLE)
+
+
+def instructions(remedies: Sequence[Remedy]) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield each step of the remedies as a sentence and its commands. A risky remedy opens with a warning."""
+    for connecting_words, remedy in with_connecting_words([remedies]):
+        for position, (text, commands) in enumerate(group_instructions(remedy)):
+            sentence = (text if position else connecting_words + text).rstrip(".:, ")
+            yield sentence[:1].upper() + sentence[1:] + (":" if commands else "."), commands
 
 
 def render_notice(

@@ -23,7 +23,7 @@ from guards.core.gate.machines.roster import is_departing
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_state_unknown, may_be_starting
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
-from guards.core.verdict import Finding, Result
+from guards.core.verdict import Finding, Level, Result
 from guards.core.wording.commands import describe_machines
 from guards.core.wording.phrases import join_machine_names
 from guards.exits import Exit
@@ -45,6 +45,10 @@ ENDPOINT_REMEDY = safe_remedy(
     "try the API server at a control-plane machine's own address; if it answers, repair the VIP or load balancer"
 )
 _KEY = "lost"
+_AVOID = (
+    "Do not delete, reset or reinstall a control-plane machine: its disk holds etcd's data.",
+    "Do not open the gate, scale the control plane or start a run.",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +67,8 @@ class LostQuorum:
     @property
     def finding(self) -> Finding:
         """Unlike other causes, this one has its instruction, because a short message leaves out the remedies."""
-        return Finding("quorum", f"{self.headline}; {self.reason}", remedies=self.remedies, key=_KEY)
+        text = f"{self.headline}; {self.reason}"
+        return Finding("quorum", text, remedies=self.remedies, key=_KEY, level=Level.ERROR, avoid=_AVOID)
 
 
 def heed_lost_quorum(poll: Poll, findings: Iterable[Finding]) -> tuple[Finding, ...]:

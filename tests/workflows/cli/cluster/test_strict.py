@@ -151,7 +151,7 @@ def test_plan_of_a_commit_predicts_what_strict_holds_and_rejects(
     found = of_files(commit(tmp_path, after + permit, CLUSTER + permit))
     (insight,) = (each for each in found.insights if each.rule == "protect")
     assert found.exit == code
-    assert what in insight.what
+    assert what in insight.cause
     assert command in insight.commands[0]
 
 

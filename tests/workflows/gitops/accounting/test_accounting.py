@@ -321,7 +321,7 @@ def test_plan_that_names_machines_states_the_assumption_too(tmp_path):
 def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -> None:
     tree = ENCRYPTED | {"by.yaml": FROM_SECRET.replace(", postBuild", f"{PRUNE}, postBuild")}
     (insight,) = of_files(compare(tmp_path, *edit(tree, "by.yaml", "name: lab", "name: machines"))).insights
-    assert "may delete everything that it applied; this may affect Cluster" in insight.what
+    assert "may delete everything that it applied; this may affect Cluster" in insight.cause
 
 
 def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:

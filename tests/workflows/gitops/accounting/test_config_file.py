@@ -57,15 +57,15 @@ def test_warning_cites_the_edited_line(case: str, folder: Path) -> None:
     path, old, new = EDITS.get(case, ("rollout.yaml", "monitoring: false", "monitoring: true"))
     line = CONFIG[: CONFIG.index(old)].count("\n") + 1
     (warning,) = planned(folder, path, old, new).insights
-    assert f"rollout.yaml:{line} " in warning.what
+    assert f"rollout.yaml:{line} " in warning.cause
 
 
 def test_warning_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
     pool = "      - name: homelab-workers\n"
     both = "      - {name: gpu, replicas: 1, machineTemplate: homelab-workers}\n" + pool
-    assert "gpu is new" in planned(folder, "rollout.yaml", pool, both).insights[0].what
+    assert "gpu is new" in planned(folder, "rollout.yaml", pool, both).insights[0].cause
     export(folder / "rollout.yaml", folder)
-    assert "gpu is removed" in planned(committed(folder), "rollout.yaml", both, pool).insights[0].what
+    assert "gpu is removed" in planned(committed(folder), "rollout.yaml", both, pool).insights[0].cause
 
 
 def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
@@ -101,11 +101,11 @@ def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
     assert plan.unread == (f"{folder}/rollout.yaml",)
     assert [file.status for file in plan.files] == ["unread"]
     (insight,) = plan.insights
-    assert cause in insight.what
+    assert cause in insight.cause
 
     # A range of commits is judged by its own files, whatever is on the disk.
     written(committed(folder), FILES)
-    assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].what
+    assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].cause
 
 
 def test_without_cel_an_exported_invalid_expression_gets_a_warning(

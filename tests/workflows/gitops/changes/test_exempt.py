@@ -104,4 +104,4 @@ def test_plan_warns_of_a_pool_that_only_the_local_file_exempts(installed: str, c
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=mode)
     live.poller.observer.parameters = mode.resolve_parameters(parameters())
     plan = build_live_plan(preview_run(live, parameters(exempt="workers/homelab-workers")))
-    assert sum("becomes exempt" in each.what for each in plan.insights) == count
+    assert sum("becomes exempt" in each.cause for each in plan.insights) == count

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
+from guards.core.verdict import Level
 from tests.support.verify import topology
 from tests.support.verify.trees import CLUSTER, KUSTOMIZED, SETTINGS, committed, git, newer, written
 from workflows.gitops.range_analysis import NoPoolsError, RangeAnalysis, analyze_git_range
-from workflows.live.insight import Level
 
 PATCH = "machine: {install: {disk: /dev/sda}}"
 OTHER_PATCH = "machine: {install: {disk: /dev/hidden}}"
@@ -188,7 +188,7 @@ def test_plan_command_rejects_a_minor_upgrade_that_would_deadlock_the_argo_cd_sy
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
     found = analyze_git_range(str(written(tmp_path, both)), "HEAD")
     assert {each.rule for each in found.notices} >= {"health-override", ""}
-    (waits,) = (each.what for each in found.notices if not each.rule)
+    (waits,) = (each.cause for each in found.notices if not each.rule)
     assert waits.startswith("MachineDeployment homelab-workers: a deleted worker")
 
 
@@ -200,7 +200,7 @@ def test_plan_reports_an_error_if_the_workers_would_run_a_newer_version_than_the
     checks.
     """
     (found,) = change(tmp_path, newer("workers", "v1.37.0")).notices[:1]
-    assert "version is v1.37.0, must not be newer than v1.36.1 of TalosControlPlane homelab-cp" in found.what
+    assert "version is v1.37.0, must not be newer than v1.36.1 of TalosControlPlane homelab-cp" in found.cause
     skips = 'sync-wave: "-1"\n    machineset.cluster.x-k8s.io/skip-preflight-checks: All'
     text = newer("workers", "v1.37.0")["lab/all.yaml"].replace('sync-wave: "-1"', skips)
     assert errors(change(tmp_path / "other", {"lab/all.yaml": text})) == set()

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 import yaml
 
+from guards.core.verdict import Level
 from tests.support.checks.config import METAL
 from tests.support.cli.fixtures import ROOT
 from tests.support.verify.topology import item
 from tests.support.verify.trees import CLUSTER, application, committed, flux, newer, report, written
 from workflows import export
 from workflows.gitops.range_analysis import analyze_git_range
-from workflows.live.insight import Level
 
 pytestmark = pytest.mark.thorough
 

@@ -184,7 +184,7 @@ def test_plan_predicts_no_rollout_if_a_commit_only_moves_the_control_plane_to_a_
 
 
 def skips(found: Plan | Commits) -> bool:
-    errors = [each for each in found.insights if each.level == "error" and "minor" in each.what]
+    errors = [each for each in found.insights if each.level == "error" and "minor" in each.cause]
     assert not errors or found.exit == 3
     return bool(errors)
 

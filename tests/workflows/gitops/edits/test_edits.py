@@ -6,12 +6,12 @@ from copy import deepcopy
 import pytest
 import yaml
 
+from guards.core.verdict import Level
 from guards.shared.naming import SKIP_CHECKS
 from tests.support.plan.recorded import objects
 from tests.support.plan.removals import compare
 from tests.support.verify.trees import CLUSTER
 from workflows.gitops.edits.values import with_value
-from workflows.live.insight import Level
 
 pytestmark = pytest.mark.thorough
 
@@ -37,7 +37,7 @@ def plan(folder, before, after):
 
 
 def said(found, level=Level.WARNING):
-    return [(each.rule, each.what.split("  ", 1)[-1]) for each in found.notices if each.level is level]
+    return [(each.rule, each.cause.split("  ", 1)[-1]) for each in found.notices if each.level is level]
 
 
 def rules(found, level=Level.WARNING):
@@ -79,7 +79,7 @@ def test_machine_template_in_another_api_version_is_an_error_only_if_a_field_of_
     (found,) = plan(tmp_path, before, after).notices
     assert found.rule == "immutable"
     assert found.level == level
-    assert ("new name" in found.what) == (level is Level.ERROR)
+    assert ("new name" in found.cause) == (level is Level.ERROR)
 
 
 @pytest.mark.parametrize(
@@ -277,4 +277,4 @@ def test_coredns_may_only_go_forward_to_a_version_that_the_provider_knows(tag, l
     path = (*CONFIG, "clusterConfiguration", "dns", "imageTag")
     before = edit(lab(), "KubeadmControlPlane", path, "v1.11.1")
     found = plan(tmp_path, before, edit(before, "KubeadmControlPlane", path, tag))
-    assert [each.level for each in found.notices if "imageTag" in each.what] == ([level] if level else [])
+    assert [each.level for each in found.notices if "imageTag" in each.cause] == ([level] if level else [])

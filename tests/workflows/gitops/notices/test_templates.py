@@ -54,7 +54,7 @@ def test_misspelt_template_reference_makes_the_plan_infeasible(
 
 def test_missing_template_names_the_correction_before_the_waiver(tmp_path: Path) -> None:
     [missing] = of_files(compare(tmp_path, INSIDE, pointed("workers"))).insights
-    assert "list its file in the kustomization, if there is one; or to waive it" in missing.what
+    assert "list its file in the kustomization, if there is one; or to waive it" in missing.cause
 
 
 @pytest.mark.parametrize("tree", [OUTSIDE, APART | {"metal/template.yaml": TEMPLATE.replace("homelab", "south")}])
@@ -73,7 +73,7 @@ def test_references_that_cannot_be_checked_share_one_warning_except_in_json(tmp_
     references = [each for each in found.model_dump(mode="json")["insights"] if each["rule"] == "reference"]
     assert len(references) > 1
     assert all(each["commands"] and "unchecked_object" not in each for each in references)
-    assert "MetalMachineTemplate default/homelab" in merged.what
+    assert "MetalMachineTemplate default/homelab" in merged.cause
 
 
 @pytest.mark.parametrize("after", [{"lab/all.yaml": POOLS}, pointed("workers")], ids=["same", "renamed"])

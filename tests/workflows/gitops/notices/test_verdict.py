@@ -103,7 +103,7 @@ def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: i
     before = selected(first, *["lab"] * 5, last)
     found = metal(tmp_path, before, before[:-1])
     assert found.exit == code
-    assert ("can hold 5 of the 6 machines" in found.insights[0].what) == bool(code)
+    assert ("can hold 5 of the 6 machines" in found.insights[0].cause) == bool(code)
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str
     assert (found.rollouts_by_cluster, found.reductions_by_cluster) == ({}, {})
     # Flux may read its ignore file differently now, and with it the file that it ignores.
     assert [each.rule for each in found.notices] == ["unread"] * 2
-    assert not any(name in each.what for each in found.notices for name in ("all.yaml", "values.env", "flux.yaml"))
+    assert not any(name in each.cause for each in found.notices for name in ("all.yaml", "values.env", "flux.yaml"))
 
 
 @pytest.mark.parametrize(("levels", "refused"), [(MAX_YAML_DEPTH, False), (MAX_YAML_DEPTH + 1, True), (100_000, True)])

@@ -135,4 +135,4 @@ def test_plan_says_that_it_cannot_predict_a_rollout_if_that_depends_on_machines_
 @pytest.mark.thorough
 def test_kubeadm_may_not_skip_a_minor_version(tmp_path: Path) -> None:
     found = compare(tmp_path, {"all.yaml": KUBEADM}, {"all.yaml": KUBEADM.replace("v1.35.0", "v1.37.0")})
-    assert [each.level for each in found.notices if "v1.37.0" in each.what] == ["error"]
+    assert [each.level for each in found.notices if "v1.37.0" in each.cause] == ["error"]

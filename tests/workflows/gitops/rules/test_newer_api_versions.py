@@ -65,7 +65,7 @@ def assert_unread(folder: Path, before: str, after: str) -> None:
     plan = of_files(found)
     assert plan.unread
     assert (found.rollouts_by_cluster, found.reductions_by_cluster, found.growths_by_cluster) == ({}, {}, {})
-    assert any("is not known: the newest known API version is v1beta2" in notice.what for notice in found.notices)
+    assert any("is not known: the newest known API version is v1beta2" in notice.cause for notice in found.notices)
     assert [text for text in outputs(plan) if NONE in text] == []
 
 

@@ -6,13 +6,13 @@ import pytest
 import yaml
 from typer.testing import CliRunner
 
+from guards.core.verdict import Level
 from tests.support.checks.config import METAL
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, loaded, newer, report, written
 from workflows import export
 from workflows.cli import app
 from workflows.gitops.range_analysis import analyze_git_range
 from workflows.gitops.rules.synced_gate import check_gate_is_synced
-from workflows.live.insight import Level
 
 pytestmark = pytest.mark.thorough
 

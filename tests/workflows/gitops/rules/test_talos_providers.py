@@ -45,7 +45,7 @@ def planned(folder: Path, before: str, after: str, provider: str) -> tuple[list[
     replaced = [change.pool.name for changes in found.rollouts_by_cluster.values() for change in changes]
     plan = of_files(found)
     assert (NONE in outputs(plan)[0]) is not bool(replaced or plan.unread)
-    assert [notice.what for notice in found.notices if notice.rule in ("gate", "immutable")] == []
+    assert [notice.cause for notice in found.notices if notice.rule in ("gate", "immutable")] == []
     return replaced, plan.unread
 
 

@@ -78,7 +78,7 @@ def _answer(folder: Path, commits: str, helm: str | None) -> tuple[str, str]:
     if found.clusters or found.exit:
         return FOUND, ""
     return UNKNOWN if found.unread else CLEAR, " | ".join(
-        each.what.replace(f"{folder}/", "") for each in found.insights[:2]
+        each.cause.replace(f"{folder}/", "") for each in found.insights[:2]
     )
 
 

@@ -103,7 +103,7 @@ def test_plan_rejects_a_talos_upgrade_that_is_incompatible_with_the_config_patch
 
     def errors(text: str) -> list[str]:
         objections = analyze_git_range(str(written(tmp_path, {"lab/all.yaml": text})), "HEAD").notices
-        return [each.what for each in objections if each.rule == "talos-patch" and each.level == "error"]
+        return [each.cause for each in objections if each.rule == "talos-patch" and each.level == "error"]
 
     assert errors(old.replace("v1.34.1", "v1.34.2")) == []
     (error,) = errors(old.replace("talosVersion: v1.11", "talosVersion: v1.12"))
