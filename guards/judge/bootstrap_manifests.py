@@ -82,6 +82,21 @@ def addon_turned_on(successor: Successor) -> Iterator[RuleFinding]:
     yield RuleFinding(RuleLevel.WARNING, config, node, text, remedy=remedy)
 
 
+def find_outdated_addons(successor: Successor, *, upgrades_kubernetes: bool, upgrades_talos: bool) -> list[str]:
+    """Return the add-ons that keep their old images after such an upgrade of a Talos control plane.
+
+    kube-proxy has the version of Kubernetes, and each release of Talos chooses those of the others.
+    """
+    if not (successor.uses_talos and successor.is_control_plane):
+        return []
+    names = []
+    for name, path, kind in _ADDONS:
+        has_new_image = upgrades_kubernetes if name == "kube-proxy" else upgrades_talos
+        if has_new_image and (successor.talos_config is None or _is_on(successor, path, kind) is not False):
+            names.append(name)
+    return names
+
+
 def _node_to_correct(successor: Successor, config: ConfigObject, value: YamlNode | None) -> YamlNode:
     """Return the pool's patch that has set the value, or else its whole configuration."""
     patch = render_config(successor).find_source_patch(value) if value else None

@@ -32,7 +32,7 @@ from guards.shared.versions import Version, parse_minor_version
 _TALOS_RELEASE_TAG = re.compile(r"v\d+\.\d+\.\d")
 _OFFICIAL_INSTALLER = re.compile(r"/installer:|installer[\w-]*/[0-9a-f]{64}:")
 """Talos' own installers and their mirrors. Any other image may have versions of its own."""
-_INITRD_VERSION = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_]v(1\.\d\d?)\.\d")
+_INITRD_VERSION = re.compile(r"(/talos/releases/download|/image/[0-9a-f]{64})?[-/_](v1\.\d\d?\.\d+)")
 """The version in the URL of an initrd. The first group matches the addresses of Talos' releases and Image Factory."""
 
 
@@ -43,6 +43,7 @@ class TalosVersion:
     version: Version
     description: str  # for a message, such as `the installer of Talos v1.12.3`
     is_certain: bool  # False if the version is only a guess, so that a mismatch is a warning
+    release: str = ""  # such as `v1.12.3`; empty if only the minor version is known
 
 
 def find_talos_version_node(successor: Successor) -> YamlNode | None:
@@ -97,7 +98,8 @@ def find_running_talos(successor: Successor) -> TalosVersion | None:
     declared = find_declared_talos(successor)
     if config.spec.entries("imageFactory") and declared:
         description = f"the installer that imageFactory builds for {declared.description}"
-        return TalosVersion(declared.version, description, is_certain=config.is_certain and installer is None)
+        is_certain = config.is_certain and installer is None
+        return TalosVersion(declared.version, description, is_certain, release=config.spec.text("talosVersion"))
 
     # Bare-metal machines run the installer, which is also assumed if the infrastructure is unknown. Other machines
     # usually boot an OS image in which Talos is already installed.
@@ -109,6 +111,14 @@ def find_running_talos(successor: Successor) -> TalosVersion | None:
     if installer is None:
         return find_boot_talos(successor)  # without a named installer, the booted Talos installs its own version
     return _talos_of_installer(installer, runs_installer=runs_installer)
+
+
+def name_running_talos(successor: Successor) -> str:
+    """Return the release of Talos that ends up on the disk, or else its minor version. Empty if that is unknown."""
+    talos = find_running_talos(successor)
+    if talos is None:
+        return ""
+    return talos.release or talos.version.tag
 
 
 def _talos_of_os_image(template: ConfigObject) -> TalosVersion | None:
@@ -133,7 +143,8 @@ def _talos_of_installer(installer: RequiredImage, *, runs_installer: bool) -> Ta
     if version[0] != 1 and not is_official:
         return None  # the image has numbers of its own
     is_certain = runs_installer and installer.config_object.is_certain and is_official
-    return TalosVersion(version, f"the installer of Talos {tag}{_format_location(installer.yaml_node)}", is_certain)
+    description = f"the installer of Talos {tag}{_format_location(installer.yaml_node)}"
+    return TalosVersion(version, description, is_certain, release=tag)
 
 
 def find_boot_talos(successor: Successor) -> TalosVersion | None:
@@ -144,8 +155,8 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
     match = _INITRD_VERSION.search(redact_url(environment.spec.text("initrd", "url")))
     if match is None:
         return None
-    official_path, version_text = match.groups()
-    version = parse_minor_version(version_text)
+    official_path, release = match.groups()
+    version = parse_minor_version(release)
     if version is None:
         return None
 
@@ -155,7 +166,7 @@ def find_boot_talos(successor: Successor) -> TalosVersion | None:
     else:
         is_server_known = any(server.is_certain for server in successor.candidate_servers or ())
     description = f"Talos {version.tag} of {environment}"
-    return TalosVersion(version, description, is_certain=is_server_known and bool(official_path))
+    return TalosVersion(version, description, is_certain=is_server_known and bool(official_path), release=release)
 
 
 def _format_location(node: YamlNode) -> str:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from guards.core.model import Pool
 from guards.core.wording.phrases import format_count, join_truncated
-from guards.judge.findings import summarize_unchecked_briefly
+from guards.judge.findings import summarize_unchecked
 from guards.kube.access import CLUSTER
 from guards.shared.canary import pool_key
 from workflows.gitops.accounting.accounts import ChangeTracer
@@ -109,7 +109,7 @@ class RangeAnalysis:
     A cluster's parameters are empty if the repository does not deploy this tool's WorkflowTemplate.
     """
     not_checked_messages: tuple[str, ...] = ()
-    """What the rules could not check from the files, such as whether the images exist."""
+    """What the rules could not check from the files, such as patches without talosctl."""
     file_classifications: tuple[FileClassification, ...] = ()
     deleted_host_names: tuple[str, ...] = ()  # the hosts that the commits remove or power off
     gate_gaps_by_cluster: dict[ClusterKey, list[GateGap]] = field(default_factory=dict)
@@ -227,7 +227,8 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
         unchecked_templates=_unchecked_templates_by_cluster(missing_templates),
         parameters_by_cluster={cluster: read_run_parameters(after, cluster) for cluster in rollouts},
         not_checked_messages=(
-            *summarize_unchecked_briefly(after.skipped_check_findings),
+            # Those with a summary can never be checked offline, which the manual says.
+            *summarize_unchecked(each for each in after.skipped_check_findings if not each.unchecked_summary),
             *_follow_up_notes(unrelated_finding_count, tracer, revision_range),
         ),
         gate_gaps_by_cluster=coverage.all_gaps,

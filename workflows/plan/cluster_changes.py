@@ -1,4 +1,4 @@
-"""Apply the changes in a git range to one live Cluster, for `plan --git --context ...`.
+"""Select one cluster's changes from a git range, and apply them to a live Cluster for `plan --git --context ...`.
 
 A range may change the pools of several clusters, but a live plan covers only one. This module selects that cluster's
 changes, and lists the others, so that the plan can say what it leaves out. It applies them to a snapshot, so that the
@@ -10,8 +10,10 @@ from dataclasses import replace
 
 from guards.core.model import ClusterFacts, MachineSet, Pool, Snapshot
 from guards.core.rollout.rules.exemptions import describe_on_delete_pools
+from guards.flags import BadInput, read_parameters
 from guards.parameters import Parameters, Scope
 from workflows.gitops.range_analysis import (
+    ANY_CLUSTER,
     ClusterKey,
     PoolChange,
     PoolGrowth,
@@ -21,8 +23,48 @@ from workflows.gitops.range_analysis import (
 from workflows.live.gate import exempt_deployment_names
 from workflows.plan.preview import RunPreview
 
+_COURSE_PARAMETERS = (
+    "clusterName",
+    "clusterNamespace",
+    "controlPlaneProvider",
+    "automaticRuns",
+    "enforce",
+    "windows",
+    "canary",
+    "checks",
+    "hooks",
+    "storage",
+    "controlPlaneTimeout",
+    "workersTimeout",
+)
 _NEW_MACHINE_SET = MachineSet("new", "new", generation=1, replicas=0, is_outdated=False)
 """A stand-in for the MachineSet that Cluster API would create once a commit changes a MachineDeployment's template."""
+
+
+def changes_in_order(cluster_key: ClusterKey, analysis: RangeAnalysis) -> list[PoolChange]:
+    """Return the cluster's changes with the control plane first. With the gate, the workers follow `workerOrder`."""
+    changes = sorted(analysis.rollouts_by_cluster.get(cluster_key, ()), key=lambda change: change.pool.scope)
+    if cluster_key in analysis.worker_order_by_gated_cluster:
+        # The pools that `workerOrder` does not list follow in alphabetical order.
+        worker_order = analysis.worker_order_by_gated_cluster[cluster_key]
+        alphabetical_order = sorted(change.pool.name for change in changes)
+        names = [*worker_order, *alphabetical_order]
+        changes.sort(key=lambda change: (change.pool.scope, names.index(change.pool.name)))
+    return changes
+
+
+def unread_changes(cluster_key: ClusterKey, analysis: RangeAnalysis) -> tuple[str, ...]:
+    changes = (change for key in (cluster_key, ANY_CLUSTER) for change in analysis.unevaluated_by_cluster.get(key, ()))
+    return tuple(dict.fromkeys(changes))
+
+
+def read_git_parameters(cluster_key: ClusterKey, analysis: RangeAnalysis) -> Parameters | None:
+    """Return the settings that shape the cluster's rollout, or None if the repository has no valid ones."""
+    values = analysis.parameters_by_cluster.get(cluster_key, {})
+    try:
+        return read_parameters({key: values[key] for key in _COURSE_PARAMETERS if key in values})
+    except BadInput:
+        return None
 
 
 def apply_pool_changes(snapshot: Snapshot, changes: Iterable[PoolChange]) -> Snapshot:

@@ -136,12 +136,11 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> R
 
 
 def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> tuple[RunPreview, tuple[Finding, ...]]:
-    """Poll the cluster. Return the preview of a run, and the notices about its checks, drains, hooks and storage."""
+    """Poll the cluster. Return the preview of a run, and the notices about its checks, drains and storage."""
     from guards.kube.lease.lock import UnreadableLease
     from workflows.plan.ahead import preview_run, read_certificate_expiry
     from workflows.plan.checks import health_check_notices
-    from workflows.plan.hooks import planned_hook_notices
-    from workflows.plan.storage import in_place_update_notices, storage_entry_notices
+    from workflows.plan.storage import in_place_update_notices
     from workflows.plan.undrained import undrained_node_notices
 
     target = which.resolve_target()
@@ -161,15 +160,11 @@ def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> t
         expiry = read_certificate_expiry(client.connection.endpoint.cert_file)
         preview = replace(preview, credential_expires_at=expiry)
 
-        hook_and_storage_notices = (
-            *planned_hook_notices(target.parameters.hooks),
-            *storage_entry_notices(target.parameters.storage),
-        )
         storage = target.parameters.storage or preview.poll.parameters.storage
         in_place_notices = in_place_update_notices(client, storage)
         drain_notices = undrained_node_notices(client, preview)
         check_notices = health_check_notices(client, preview.situation, target.parameters)
-        return preview, (*check_notices, *drain_notices, *in_place_notices, *hook_and_storage_notices)
+        return preview, (*check_notices, *drain_notices, *in_place_notices)
 
 
 def _print_plan(document: Plan | Commits, output: PlanFormat, *, files: bool) -> None:

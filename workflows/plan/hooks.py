@@ -1,21 +1,20 @@
-"""The note in `plan` output that lists the hooks a run would execute."""
+"""List the hooks that a run would execute."""
 
 from collections.abc import Iterator
 from itertools import pairwise
 
-from guards.core.verdict import Finding
 from guards.shared.argo.hooks import HooksByPool, Phase, select_hook_names
 
 
-def planned_hook_notices(hooks: HooksByPool) -> Iterator[Finding]:
-    """Yield one note that lists the hooks in the run parameter `hooks`, if there are any."""
+def describe_hooks(hooks: HooksByPool) -> Iterator[str]:
+    """Yield one line that lists the hooks in the run parameter `hooks`, if there are any."""
     phases = []
     for phase in Phase:
         labels = [_hook_label(hooks, phase, name) for name in _merge_hook_orders(hooks, phase)]
         if labels:
             phases.append(f"{phase} {', '.join(labels)}")
     if phases:
-        yield Finding("", f"hooks: {'; '.join(phases)}")
+        yield f"hooks: {'; '.join(phases)}"
 
 
 def _merge_hook_orders(hooks: HooksByPool, phase: Phase) -> list[str]:

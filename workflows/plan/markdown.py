@@ -1,16 +1,17 @@
 """Rendering of a plan as Markdown, for a pull request comment."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from guards.core.verdict import Finding, Level
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import LEVEL_MARKS, instructions
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
-from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
+from workflows.plan.repeats import collapse_repeated_notices
 from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans
 from workflows.plan.summaries import (
     describe_addition,
+    describe_machines,
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -18,6 +19,8 @@ from workflows.plan.summaries import (
     format_title,
     format_versions,
     headline_without_plans,
+    list_course,
+    list_reasons,
 )
 
 _MARKUP_CHARACTERS = re.compile(r"([\\`*_\[\]<>|~])")
@@ -44,12 +47,12 @@ def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterato
 
 
 def _cluster_blocks(plan: Plan) -> Iterator[list[str]]:
-    """Yield the heading, the summary and the table of one cluster, each as a list of lines."""
+    """Yield the heading, the summary, the table and the course of one cluster, each as a list of lines."""
     yield [f"### {_escape(format_title(plan))}"]
     yield [_escape(format_headline(plan))]
-    facts = [fact for fact in (format_versions(plan), format_estimate(plan)) if fact]
+    facts = [fact for fact in (*format_versions(plan), format_estimate(plan)) if fact]
     if facts:
-        yield [_escape(", ".join(facts))]
+        yield [_escape("; ".join(facts))]
 
     rows = [_pool_row(pool) for pool in plan.pools]
     rows += [_resizing_row(removal, describe_removal(removal)) for removal in plan.removals]
@@ -57,13 +60,17 @@ def _cluster_blocks(plan: Plan) -> Iterator[list[str]]:
     if rows:
         yield _table(("pool", "machines", "because"), rows)
 
+    course = []
+    for label, step in list_course(plan):
+        course.append(f"- **{label}:** {_escape(step.text)}")
+        course += _code_block([printable(step.command, MAX_TEXT_CHARACTERS)] if step.command else [])
+    if course:
+        yield course
+
 
 def _pool_row(pool: PoolPlan) -> str:
-    machines = [_escape(describe_pool_rollout(pool))]
-    for number, machine in enumerate(pool.machines, 1):
-        position = number if pool.in_order else "-"
-        machines.append(f"{position} {_escape(machine.name)}")
-    reasons = [_escape(reason) for reason in truncate_reasons(pool.why)]
+    machines = [_escape(text) for text in (describe_pool_rollout(pool), describe_machines(pool)) if text]
+    reasons = [_escape(reason) for reason in list_reasons(pool)]
     return _row(f"{pool.kind} {_escape(pool.name)}", "<br>".join(machines), "<br>".join(reasons))
 
 
@@ -78,11 +85,14 @@ def _notice_lines(notice: Finding) -> Iterator[str]:
     cause = f"{notice.cause} [{notice.rule}]" if notice.rule else notice.cause
     text = ". ".join(sentence for sentence in (cause, notice.impact) if sentence)
     yield f"- {mark}{_escape(text)}"
-
     for instruction, commands in instructions(notice.remedies):
         yield f"  {_escape(instruction)}"
-        if commands:
-            yield from (f"  {line}" for line in ("```sh", *commands, "```"))
+        yield from _code_block(commands)
+
+
+def _code_block(commands: Sequence[str]) -> list[str]:
+    """Return the lines that put the commands below a list item."""
+    return [f"  {line}" for line in ("```sh", *commands, "```")] if commands else []
 
 
 def _table(heading: tuple[str, ...], rows: list[str]) -> list[str]:

@@ -1,6 +1,7 @@
 """The document that `plan -o json` prints, from which the terminal and Markdown output are also rendered."""
 
 from datetime import datetime
+from enum import StrEnum
 
 from guards.parameters import Scope
 from workflows.live.base_document import Document
@@ -83,6 +84,45 @@ class PoolAddition(Document):
     why: str
 
 
+class Step(Document):
+    """Something that happens before, during or after the rollout."""
+
+    text: str
+    command: str = ""
+    """Empty if it needs none."""
+
+
+class Starter(StrEnum):
+    """What starts a rollout. With `sync`, no gate is known to hold Cluster API. `trigger` includes the backstop."""
+
+    SYNC = "sync"
+    TRIGGER = "trigger"
+    BACKSTOP = "backstop"
+    PERSON = "person"
+    UNKNOWN = "unknown"
+
+
+class Start(Step):
+    """How the rollout starts once the commits are applied."""
+
+    by: Starter
+
+
+class Course(Document):
+    """What happens before, between and after the replacements."""
+
+    start: Start | None = None
+    """None without commits, if the rollout is not feasible, or if no machine goes by itself."""
+    waits: tuple[Step, ...] = ()
+    """The windows, soak times and approvals."""
+    afterwards: tuple[Step, ...] = ()
+    """What is left for a person once the commits have been rolled out."""
+    storage: tuple[str, ...] = ()
+    """What each `storage` entry does with the copies on a replaced machine."""
+    settings: tuple[str, ...] = ()
+    """The checks, hooks, storage steps and permissions. For commits, only JSON and YAML have them."""
+
+
 class Plan(Document):
     """The rollout plan for one cluster."""
 
@@ -95,13 +135,16 @@ class Plan(Document):
     decision: str
     """What a run's preflight step would decide, such as `roll` (start the rollout), `converged` or `refused`.
 
-    Empty if preflight was not run or does not apply.
+    Without a cluster, it follows from the files alone: `roll`, `scaling` or `refused`. Empty if that cannot be told.
     """
     exit: int
     """The exit code, which is 3 if the rollout is not feasible."""
     sentence: str
     version_from: tuple[str, ...]
     version_to: tuple[str, ...]
+    talos_from: tuple[str, ...] = ()
+    """The releases of Talos that `commits` takes from the replaced pools, as far as the files show them."""
+    talos_to: tuple[str, ...] = ()
     left: TimeLeft | None
     """The estimated remaining time, or None if there is no estimate."""
     pools: tuple[PoolPlan, ...]
@@ -109,6 +152,7 @@ class Plan(Document):
 
     If `enforced` is true they are listed in rollout order; otherwise they roll out in parallel.
     """
+    course: Course = Course()
     insights: Findings
     enforced: bool = False
     """True if the admission policy blocks each machine's removal until a run permits it."""

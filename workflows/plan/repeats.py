@@ -10,15 +10,6 @@ from workflows.plan.model import Commits, Plan
 
 UNCHECKED_KEY = "unchecked "  # followed by the object that could not be looked up
 _MAX_FINDINGS = 4  # the number of findings up to which all are shown
-MAX_REASONS = 8  # the number of a pool's changed fields up to which all are shown
-
-
-def truncate_reasons(fields: Sequence[str]) -> Sequence[str]:
-    """Return the first changed fields, and the number of the others."""
-    if len(fields) <= MAX_REASONS:
-        return fields
-    listed = fields[: MAX_REASONS - 1]
-    return (*listed, f"and {len(fields) - len(listed)} more")
 
 
 def collapse_repeated_notices(document: Plan | Commits) -> Iterator[Finding]:

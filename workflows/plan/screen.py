@@ -5,15 +5,18 @@ out the paragraphs, and `summaries` words their headings.
 """
 
 from collections.abc import Iterable, Iterator
+from itertools import groupby
+from operator import itemgetter
 from textwrap import wrap
 
 from guards.core.wording.phrases import format_count
 from guards.shared.messages.text import printable
-from workflows.live.output.screen import StyledLine, render_finding
+from workflows.live.output.screen import COMMAND_STYLE, StyledLine, render_finding
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
-from workflows.plan.repeats import collapse_repeated_notices, truncate_reasons
+from workflows.plan.repeats import collapse_repeated_notices
 from workflows.plan.summaries import (
     describe_addition,
+    describe_machines,
     describe_pool_rollout,
     describe_removal,
     format_estimate,
@@ -21,9 +24,14 @@ from workflows.plan.summaries import (
     format_title,
     format_versions,
     headline_without_plans,
+    list_course,
+    list_reasons,
 )
+from workflows.terminal.layout import wrap_text
+from workflows.terminal.program import with_invoked_name
 
 MAX_TEXT_CHARACTERS = 2_000  # the length at which a single text of the plan is cut off
+_LABEL_WIDTH = len("Settings: ")
 _PLAIN_STYLE = ""
 _BLANK_LINE: StyledLine = ("", _PLAIN_STYLE)
 
@@ -33,28 +41,24 @@ def render_plan(document: Plan | Commits, width: int, *, files: bool = False) ->
 
     With `files`, the output ends with the status of each changed file.
     """
-    paragraphs = list(_paragraphs(document, width))
+    paragraphs = [list(paragraph) for paragraph in _paragraphs(document, width)]
     if files:
-        paragraphs.append(_file_lines(document, width))
-    for index, paragraph in enumerate(paragraphs):
+        paragraphs.append(list(_file_lines(document, width)))
+    for index, paragraph in enumerate(filter(None, paragraphs)):
         if index > 0:
             yield _BLANK_LINE
         yield from paragraph
 
 
 def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[StyledLine]]:
-    """Yield the paragraphs of the output: each cluster's header and pools, and then the notices."""
+    """Yield the paragraphs of the output: each cluster's header, pools and course, and then the notices."""
     plans = list_cluster_plans(document)
     if not plans:
         yield _wrap(headline_without_plans(document), width)
     for plan in plans:
         yield _header_lines(plan, width)
-        for pool in plan.pools:
-            yield _pool_lines(pool, width)
-        for removal in plan.removals:
-            yield _resizing_lines(removal, describe_removal(removal), width)
-        for addition in plan.additions:
-            yield _resizing_lines(addition, describe_addition(addition), width)
+        yield _pools_lines(plan, width)
+        yield _course_lines(plan, width)
 
     now = document.looked_at if isinstance(document, Plan) else None
     for notice in collapse_repeated_notices(document):
@@ -88,34 +92,52 @@ def format_replacement_order(document: Plan | Commits) -> str:
 
 
 def _header_lines(plan: Plan, width: int) -> Iterator[StyledLine]:
-    facts = format_title(plan), format_versions(plan), format_estimate(plan)
-    yield from _wrap("   ".join(filter(None, facts)), width, "bold")
+    facts = filter(None, (format_title(plan), *format_versions(plan), format_estimate(plan)))
+    for line in _fill(facts, "   ", width):
+        yield from _wrap(line, width, "bold")
     yield from _wrap(format_headline(plan), width)
 
 
-def _resizing_lines(pool: PoolRemoval | PoolAddition, description: str, width: int) -> Iterator[StyledLine]:
+def _pools_lines(plan: Plan, width: int) -> Iterator[StyledLine]:
+    for pool in plan.pools:
+        yield from _pool_lines(pool, describe_pool_rollout(pool), list_reasons(pool), width)
+        yield from _wrap(f"  {describe_machines(pool)}", width)
+    for removal in plan.removals:
+        yield from _pool_lines(removal, describe_removal(removal), [removal.why], width)
+    for addition in plan.additions:
+        yield from _pool_lines(addition, describe_addition(addition), [addition.why], width)
+
+
+def _pool_lines(
+    pool: PoolPlan | PoolRemoval | PoolAddition, description: str, reasons: Iterable[str], width: int
+) -> Iterator[StyledLine]:
     yield from _wrap(f"{pool.kind} {pool.name}: {description}", width, "bold")
-    yield from _reason_lines([pool.why], width)
+    for line in _fill(reasons, "; ", width - 2):
+        yield from _wrap(f"  {line}", width, "yellow")
 
 
-def _pool_lines(pool: PoolPlan, width: int) -> Iterator[StyledLine]:
-    """Yield the pool's summary and its machines. Consecutive machines with the same reasons share those lines."""
-    yield from _wrap(f"{pool.kind} {pool.name}: {describe_pool_rollout(pool)}", width, "bold")
-    if not pool.machines:
-        yield from _reason_lines(truncate_reasons(pool.why), width)
-
-    last_reasons = None
-    for number, machine in enumerate(pool.machines, 1):
-        if machine.why != last_reasons:
-            yield from _reason_lines(machine.why, width)
-            last_reasons = machine.why
-        position = number if pool.in_order else "-"
-        yield f"  {position:>4}  {machine.name}", _PLAIN_STYLE
+def _course_lines(plan: Plan, width: int) -> Iterator[StyledLine]:
+    """Yield the steps beside their labels. A command has a line of its own, which is never wrapped."""
+    margin = " " * _LABEL_WIDTH
+    for label, steps in groupby(list_course(plan), key=itemgetter(0)):
+        for index, (_, step) in enumerate(steps):
+            text = printable(step.text, MAX_TEXT_CHARACTERS)
+            first = margin if index else f"{label}:".ljust(_LABEL_WIDTH)
+            for line in wrap_text(first + text, width, f"{margin}  "):
+                yield line, _PLAIN_STYLE
+            if step.command:
+                yield f"{margin}  {with_invoked_name(printable(step.command, MAX_TEXT_CHARACTERS))}", COMMAND_STYLE
 
 
-def _reason_lines(reasons: Iterable[str], width: int) -> Iterator[StyledLine]:
-    for text in reasons:
-        yield from _wrap(f"  {text}", width, "yellow")
+def _fill(phrases: Iterable[str], separator: str, width: int) -> list[str]:
+    """Put as many whole phrases on each line as fit."""
+    lines: list[str] = []
+    for phrase in phrases:
+        if lines and len(lines[-1] + separator + phrase) <= width:
+            lines[-1] += separator + phrase
+        else:
+            lines.append(phrase)
+    return lines
 
 
 def _wrap(text: str, width: int, style: str = _PLAIN_STYLE) -> Iterator[StyledLine]:

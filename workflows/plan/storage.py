@@ -1,4 +1,4 @@
-"""The notes in `plan` output that show what each `storage` entry expands to, and what would bypass it.
+"""Describe what each `storage` entry expands to, and what would bypass it.
 
 A `storage` entry in rollout.yaml, such as one for Rook, is shorthand for health checks, steps around each machine
 and the permissions that they need. The plan spells these out, so that the user can review them.
@@ -15,7 +15,7 @@ from guards.shared.check_specs import ObjectCheck
 from guards.shared.durations import format_duration
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import AccessRule
-from guards.storage.profile import STEP_READ_GRANTS, StorageProfile, load_storage_profile
+from guards.storage.profile import STEP_READ_GRANTS, load_storage_profile
 from workflows.holding.deployments import DEPLOYMENT, IN_PLACE_DRAIN_WARNING, IN_PLACE_FEATURE, has_feature_gate
 from workflows.site.storage_levels import storage_entry_checks
 
@@ -23,11 +23,11 @@ _CORE_PROVIDER_SELECTOR = "cluster.x-k8s.io/provider=cluster-api"
 _ALL_NAMESPACES = ""
 
 
-def storage_entry_notices(entries: tuple[StorageEntry, ...]) -> Iterator[Finding]:
-    """Yield notes on the checks, steps, waivers and permissions of each entry in the run parameter `storage`."""
+def describe_storage_steps(entries: tuple[StorageEntry, ...]) -> Iterator[str]:
+    """Yield a line each for the namespace, steps, waivers and permissions of each entry."""
     for entry in entries:
         for text in _describe_entry(entry):
-            yield Finding("", f"{entry.name}: {text}")
+            yield f"{entry.name}: {text}"
 
 
 def in_place_update_notices(cluster: ManagementCluster, entries: tuple[StorageEntry, ...]) -> Iterator[Finding]:
@@ -54,10 +54,10 @@ def _unknown_feature_gate_notice(reason: str) -> Finding:
 
 
 def _describe_entry(entry: StorageEntry) -> Iterator[str]:
-    """Yield a summary of the entry, and a line each for its checks, steps, waivers and permissions."""
     profile = load_storage_profile(entry)
     checks = storage_entry_checks(entry)
-    yield _summarize_entry(entry, profile)
+    namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
+    yield "; ".join(filter(None, (namespaces, profile.testing_caveat)))
 
     read_rules = [_read_rule(check.source) for check in checks if isinstance(check.source, ObjectCheck)]
     read_rules += profile.read_access_rules
@@ -65,7 +65,6 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
         read_rules += STEP_READ_GRANTS
 
     sections = {
-        "checks": [f"{check.name} for {_format_seconds(check.stable_seconds)}" for check in checks],
         "steps": [f"{phase}: {step.summary}" for phase, step in profile.steps.items()],
         "waivers": list(profile.pdb_waivers),
         "permissions to read": _describe_permissions(read_rules),
@@ -76,18 +75,15 @@ def _describe_entry(entry: StorageEntry) -> Iterator[str]:
             yield f"{title}: {'; '.join(lines)}"
 
 
-def _summarize_entry(entry: StorageEntry, profile: StorageProfile) -> str:
-    namespaces = f"namespace {entry.namespace}" if entry.namespace else "all namespaces"
-    if not profile.needs_write_access:
+def summarize_storage_entry(entry: StorageEntry) -> str:
+    """Say what a run does with the entry's copies on a machine that it replaces."""
+    if not load_storage_profile(entry).needs_write_access:
         retention = "never discarded"
     elif entry.disks is Disks.WIPED:
         retention = f"discarded after {_format_seconds(entry.grace_seconds)}"
     else:
         retention = "discarded only with --data-exists-elsewhere"
-    summary = f"{namespaces}, disks {entry.disks}, copies are {retention}"
-    if profile.testing_caveat:
-        summary += f"; {profile.testing_caveat}"
-    return summary
+    return f"{entry.name}: disks {entry.disks}, copies are {retention}"
 
 
 def _read_rule(source: ObjectCheck) -> AccessRule:

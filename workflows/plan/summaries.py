@@ -3,7 +3,7 @@
 A `Plan` describes one cluster. `Commits` describes a range of git commits, and holds the plans of its clusters. The
 headline gives the verdict, then the effects, then the limits of the prediction:
 
-    feasible: 6 machines to replace in 2 pools, in the order below; not checked: its hosts, whether images exist
+    feasible: 6 machines to replace in 2 pools, in the order below; not read: charts/pools
 
 It draws on these fields:
 
@@ -16,20 +16,19 @@ It draws on these fields:
 - `application_charts` are changed charts that were not rendered, and in which nothing points to Cluster API.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from guards.core.verdict import Decision
 from guards.core.wording.phrases import format_count, join_truncated
 from guards.parameters import Scope
 from workflows.live.output.screen import format_rough_duration
-from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
+from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval, Step
 
 ON_DELETE = "OnDelete"
 _CANNOT_TELL = "cannot tell whether machines are replaced"
-_NOT_CHECKED_FOR_COMMITS = ("its hosts", "whether images exist")
-"""What a plan of commits does not check, even if it can read the cluster."""
-_NOT_CHECKED_OFFLINE = ("the cluster's health", *_NOT_CHECKED_FOR_COMMITS)
+_MAX_REASONS = 8
+_MAX_MACHINES = 9
 
 
 def headline_without_plans(document: Plan | Commits) -> str:
@@ -70,9 +69,14 @@ def format_title(plan: Plan) -> str:
     return f"{cluster} (git {plan.commits})" if plan.commits else cluster
 
 
-def format_versions(plan: Plan) -> str:
-    sides = [", ".join(versions) for versions in (plan.version_from, plan.version_to) if versions]
-    return " → ".join(sides)
+def format_versions(plan: Plan) -> list[str]:
+    """Return a phrase such as "Talos v1.12.6 → v1.13.9" for each program whose version is known."""
+    programs = {"Kubernetes": (plan.version_from, plan.version_to), "Talos": (plan.talos_from, plan.talos_to)}
+    return [
+        f"{program} {' → '.join(', '.join(versions) for versions in sides if versions)}"
+        for program, sides in programs.items()
+        if sides[-1]
+    ]
 
 
 def format_estimate(plan: Plan) -> str:
@@ -94,11 +98,8 @@ def format_headline(plan: Plan) -> str:
 
     verdict = "feasible" if is_feasible else "not feasible"
     effects = ", ".join(_describe_effects(plan)) or _CANNOT_TELL
-    text = f"{verdict}: {effects}"
-    lacks_estimate = _is_live(plan) and plan.left is None
-    if plan.pools and lacks_estimate:
-        text += "; no estimate: no complete rollout has been recorded yet"
-    return f"{text}{unread}{_unrendered_charts_suffix(plan)}{_not_checked_suffix(plan)}"
+    not_checked = f"; not checked: {join_truncated(plan.not_checked)}" if plan.not_checked else ""
+    return f"{verdict}: {effects}{unread}{_unrendered_charts_suffix(plan)}{not_checked}"
 
 
 def _is_live(plan: Plan) -> bool:
@@ -143,17 +144,6 @@ def _describe_effects(plan: Plan) -> Iterator[str]:
 
 def _lower_bound_prefix(plan: Plan) -> str:
     return "at least " if plan.unread else ""
-
-
-def _not_checked_suffix(plan: Plan) -> str:
-    subjects = []
-    if plan.not_checked:
-        subjects.append(join_truncated(plan.not_checked))
-    if plan.commits and _is_feasible(plan):
-        subjects += _NOT_CHECKED_FOR_COMMITS if _is_live(plan) else _NOT_CHECKED_OFFLINE
-    if not subjects:
-        return ""
-    return f"; not checked: {', '.join(subjects)}"
 
 
 def _replacement_count(pool: PoolPlan) -> int:
@@ -209,3 +199,34 @@ def describe_pool_rollout(pool: PoolPlan) -> str:
     if pool.under_way:
         parts.append(f"in progress: {join_truncated(pool.under_way)}")
     return "; ".join(parts)
+
+
+def list_reasons(pool: PoolPlan) -> Sequence[str]:
+    """Return the pool's first changed fields, and the number of the others."""
+    return _truncate(pool.why, _MAX_REASONS, "-o yaml")
+
+
+def describe_machines(pool: PoolPlan) -> str:
+    """Name the first machines that go. Empty if no cluster was queried."""
+    if not pool.machines:
+        return ""
+    names = _truncate([machine.name for machine in pool.machines], _MAX_MACHINES, "-o name")
+    return f"{'in this order' if pool.in_order else 'machines'}: {', '.join(names)}"
+
+
+def _truncate(items: Sequence[str], limit: int, option: str) -> Sequence[str]:
+    if len(items) <= limit:
+        return items
+    return (*items[: limit - 1], f"and {len(items) - limit + 1} more ({option} lists all)")
+
+
+def list_course(plan: Plan) -> Iterator[tuple[str, Step]]:
+    """Yield the steps around the replacements, each with its label. The settings are the same for every commit."""
+    course = plan.course
+    if course.start:
+        yield "Start", course.start
+    yield from (("Waits", step) for step in course.waits)
+    yield from (("Storage", Step(text=text)) for text in course.storage)
+    yield from (("Then", step) for step in course.afterwards)
+    if not plan.commits:
+        yield from (("Settings", Step(text=text)) for text in course.settings)

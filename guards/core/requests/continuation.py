@@ -51,7 +51,7 @@ from guards.parameters import KNOBS, Parameters, Scope, scope_of_pool_name
 from guards.shared.naming import run_name_prefix
 from guards.subcommand_parameters import BackstopStarts
 
-_SPEC_QUIET_PERIOD = timedelta(minutes=10)
+SPEC_QUIET_PERIOD = timedelta(minutes=10)
 """How long the specs must be unchanged before a commit counts as fully applied.
 
 Argo CD may apply the workers first, and change the control plane in a later sync wave.
@@ -240,9 +240,9 @@ def _can_start_unattended(poll: Poll) -> bool:
 
 
 def have_specs_settled(snapshot: Snapshot) -> bool:
-    """Return whether no pool's spec is known to have changed within `_SPEC_QUIET_PERIOD`."""
+    """Return whether no pool's spec is known to have changed within `SPEC_QUIET_PERIOD`."""
     change_times = [pool.spec_changed_at for pool in snapshot.pools if pool.spec_changed_at]
-    return all(snapshot.server_time - changed_at >= _SPEC_QUIET_PERIOD for changed_at in change_times)
+    return all(snapshot.server_time - changed_at >= SPEC_QUIET_PERIOD for changed_at in change_times)
 
 
 def count_outdated(snapshot: Snapshot, scope: Scope) -> int:

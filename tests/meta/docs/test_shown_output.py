@@ -39,7 +39,7 @@ def assert_shown(page: Path, outputs: list[str]) -> None:
 
 
 def diff_and_plan(repository: Path) -> list[str]:
-    """Commit a patch upgrade of the simulated cluster. Return its diff, the export's warning, and the plan's start."""
+    """Commit a patch upgrade of the simulated cluster. Return its diff, the export's warning, and the plan."""
 
     def shell(script: str) -> str:
         environment = os.environ | {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(repository / "none")}
@@ -59,7 +59,7 @@ def diff_and_plan(repository: Path) -> list[str]:
     diff = shell("git diff -U1 | grep -vE '^(diff|index|@@) '")
     exported = shell(f"{cli} export 2>&1 | grep -E '^(update|warning: this export) '; {commit}")
     arguments = "plan --git origin/main.."
-    plan = "\n\n".join(shell(f"{cli} {arguments}").split("\n\n")[:3])
+    plan = shell(f"{cli} {arguments}")
     return [
         diff.rstrip(),
         f"$ capi-rollout export\n{exported.rstrip()}",

@@ -22,10 +22,18 @@ def change(folder: Path, before: str, after: dict[str, str]) -> RangeAnalysis:
     return analyze_git_range(str(written(folder, after)), "HEAD")
 
 
-def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
+def gated_commit(
+    folder: Path, cluster: dict | None = None, pool: str = "workers", version: str = "v1.36.2", **settings: object
+) -> RangeAnalysis:
+    """Analyze a new version for one pool, or for all if `pool` is empty."""
     clusters = [{"name": "homelab", "infrastructure": METAL} | (cluster or {})]
     document = {"image": {"tag": "1"}, "enforce": True, "clusters": clusters} | settings
     (folder / "rollout.yaml").write_text(yaml.safe_dump(document))
     exported = yaml.safe_dump(template.build(load(folder / "rollout.yaml")))
     text = f"{GATED if document['enforce'] else CLUSTER}---\n{exported}"
-    return of_files(change(folder / "tree", text, newer(pool, text=text)))
+    after = newer(pool, version, text) if pool else {"lab/all.yaml": text.replace("v1.36.1", version)}
+    return change(folder / "tree", text, after)
+
+
+def planned(folder: Path, cluster: dict | None = None, pool: str = "workers", **settings: object) -> Commits:
+    return of_files(gated_commit(folder, cluster, pool, **settings))

@@ -109,9 +109,9 @@ def test_plan_and_rehearse_include_soak_time_and_approvals(lab: Enforced, folder
     site["clusters"][0]["workers"][0]["replicas"] = 2
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
     lab.commit(FIRST)
-    concerns = {each["rule"]: each["what"] for each in lab.document("plan")["insights"]}
-    assert "add 6m" in concerns["soak"]
-    assert f"before the workers, after the first machine of {FIRST}" in concerns["approval"]
+    soak, approval = (step["text"] for step in lab.document("plan")["course"]["waits"])
+    assert "add 6m" in soak
+    assert f"before the workers, after the first machine of {FIRST}" in approval
 
     played = lab.document("rehearse")
     assert played["exit"] == 0

@@ -263,7 +263,7 @@ def test_fault_in_a_tree_fails_verify_and_plan(tmp_path, case):
     plan = of_files(change(tmp_path, TREES[case], newer("cp", text=TREES[case])))
     assert plan.exit == Exit.REFUSED
     assert not plan.clusters[0].enforced
-    assert not any("is held" in insight.cause for insight in plan.insights)
+    assert plan.clusters[0].course.start is None
     assert ("gate", "error") in said(tmp_path)
 
 

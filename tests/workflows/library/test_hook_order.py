@@ -9,7 +9,7 @@ from tests.workflows.library.test_simulate import site as site
 from workflows import Site, simulate
 from workflows.manifests.hooks import templates as hooks
 from workflows.manifests.hooks import trials
-from workflows.plan.hooks import planned_hook_notices
+from workflows.plan.hooks import describe_hooks
 
 pytestmark = pytest.mark.thorough
 
@@ -39,14 +39,14 @@ def test_run_parameter_and_plan_have_the_order_of_the_template(config):
     listed = parse_hooks(config.parameters_of("default", "lab")["hooks"])
     assert list(select_hook_names(listed, Phase.AFTER_MACHINE, ["workers/web"])) == ORDER
     assert select_hook_names(listed, Phase.AFTER_MACHINE, ["control-plane"]) == ("mount", "storage-rook", "healthy")
-    (insight,) = planned_hook_notices(listed)
-    assert insight.cause.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
+    (line,) = describe_hooks(listed)
+    assert line.endswith("afterMachine mount, label (workers/web), storage-rook, healthy, smoke (workers/web)")
 
 
 def test_plan_keeps_the_order_of_a_pool_that_shares_its_hooks():
     pools = {"x": ["a"], "y": ["b"], "z": ["b", "a"]}
-    (insight,) = planned_hook_notices({pool: {Phase.AFTER_MACHINE: tuple(names)} for pool, names in pools.items()})
-    assert insight.cause == "hooks: afterMachine b (y, z), a (x, z)"
+    (line,) = describe_hooks({pool: {Phase.AFTER_MACHINE: tuple(names)} for pool, names in pools.items()})
+    assert line == "hooks: afterMachine b (y, z), a (x, z)"
 
 
 def test_drill_calls_a_marked_hook_after_the_storage_step(config):

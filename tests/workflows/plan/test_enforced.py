@@ -24,6 +24,7 @@ from workflows.plan.summaries import format_headline
 from workflows.site import load
 
 WATCHED = f"{CLUSTER}---\n{yaml.safe_dump(template.build(SITE.model_copy(update={'enforce': False})))}"
+TRIGGERED = SITE.model_copy(update={"backstop": "continue"})
 
 
 @pytest.mark.thorough
@@ -42,7 +43,7 @@ def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_config
     text = "---\n".join([workers.replace("homelab-workers", "apps"), GATED, yaml.safe_dump(template.build(SITE))])
     found = of_files(change(tmp_path, text, {"lab/all.yaml": text.replace("v1.36.1", "v1.36.2")}))
     assert [p.name for p in found.clusters[0].pools] == ["homelab-cp", "homelab-workers", "apps", "homelab-storage"]
-    assert [each.level for each in found.insights] == ["info"]
+    assert found.insights == ()
 
 
 @pytest.mark.thorough
@@ -51,7 +52,7 @@ def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_worke
     live.poller.observer.parameters = parameters(enforce="true")
     plan = build_live_plan(preview_run(live, parameters(), change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))))
     assert [(each.pool, each.rule) for each in plan.gate.pending] == [("homelab-workers", "")]
-    assert ["--scope workers" in command for each in plan.insights for command in each.commands] == [True]
+    assert "--scope workers" in plan.course.start.command
 
 
 @pytest.mark.thorough
@@ -66,7 +67,8 @@ def test_plan_of_one_pool_suggests_a_run_of_that_pool_only(tmp_path: Path, is_ap
     commits = None if is_applied else change(tmp_path, GATED, newer("workers", "v1.35.0", GATED))
     plan = build_live_plan(preview_run(live, parameters(pools="homelab-workers"), commits))
     submits = [command for each in plan.insights for command in each.commands if " submit " in command]
-    assert submits
+    submits += [plan.course.start.command] if plan.course.start else []
+    assert len(submits) == 1
     assert all("--pool homelab-workers" in command and "other" not in command for command in submits), submits
 
 
@@ -108,7 +110,7 @@ def test_missing_sync_waves_are_a_warning_in_enforce_mode_an_error_in_watch_mode
 def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int, feasible: bool) -> None:
     text = GATED.replace("maxSurge: 0", f"maxSurge: {surge}")
     found = of_files(change(tmp_path, GATED, newer("cp", text=text)))
-    suggested = any("capi-rollout submit" in command for each in found.insights for command in each.commands)
+    suggested = "capi-rollout submit" in found.model_dump_json()
     assert (found.exit == 0) == feasible
     assert suggested == feasible
 
@@ -119,23 +121,23 @@ def test_plan_promises_a_run_for_the_workers_only_if_control_plane_machines_are_
     tmp_path: Path, replicas: int, replaces: bool
 ) -> None:
     def sized(count: int) -> str:
-        before, kind, after = GATED.partition("\nkind: TalosControlPlane\n")
+        before, kind, after = f"{GATED}---\n{yaml.safe_dump(template.build(TRIGGERED))}".partition(
+            "\nkind: TalosControlPlane\n"
+        )
         assert "replicas: 3" in after
         return before + kind + after.replace("replicas: 3", f"replicas: {count}", 1)
 
     (text,) = newer("workers", "v1.35.0", sized(replicas)).values()
     edited = newer("cp", text=text) if replaces else {"lab/all.yaml": text}
     found = of_files(change(tmp_path, sized(8 - replicas), edited))
-    (start,) = (each for each in found.insights if any(" submit " in command for command in each.commands))
-    assert ("Its change triggers a run" in start.impact) is replaces
+    assert found.clusters[0].course.start.by == ("trigger" if replaces else "person")
 
 
 def test_unread_control_plane_gives_a_lower_bound_and_no_run_of_the_workers_alone(tmp_path: Path) -> None:
     unread = GATED.replace("/v1alpha3\nkind: TalosControlPlane\n", "/v1\nkind: TalosControlPlane\n")
     found = of_files(change(tmp_path, GATED, newer("workers", "v1.35.0", unread)))
     assert format_headline(found.clusters[0]).startswith("feasible: at least ")
-    (submit,) = (command for each in found.insights for command in each.commands if " submit " in command)
-    assert "--scope" not in submit
+    assert found.clusters[0].course.start.command.endswith("--cluster-namespace default --watch")
 
 
 @pytest.mark.parametrize(
@@ -151,5 +153,4 @@ def test_plan_promises_a_run_only_if_the_trigger_watches_a_served_api_version(
     site = load(tmp_path / "rollout.yaml")
     text = f"{pools(version)}---\n{yaml.safe_dump_all([*build_gate_files(site)[POLICY_FILE], template.build(site)])}"
     found = of_files(change(tmp_path / "tree", text, {"lab/all.yaml": text.replace("v1.35.1", "v1.35.2")}))
-    (start,) = (each for each in found.insights if "has a gate" in each.cause)
-    assert ("Its change triggers a run" in start.impact) is is_promised
+    assert found.clusters[0].course.start.by == ("trigger" if is_promised else "unknown")

@@ -130,7 +130,7 @@ def test_storage_steps_follow_the_users_hooks_and_leave_them_their_only_result()
 
 
 @pytest.mark.thorough
-def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
+def test_plan_of_a_commit_says_what_happens_to_copies_and_leaves_the_expansion_to_json(tmp_path: Path) -> None:
     found = planned(tmp_path, storage=[ROOK])
     forms = (
         found.model_dump_json(),
@@ -138,12 +138,13 @@ def test_plan_shows_the_expansion_in_every_form(tmp_path: Path) -> None:
         " ".join(line for line, _ in render_plan(found, 999)),
     )
     tested = load_storage_profile(StorageEntry(StorageKind.ROOK, Disks.WIPED, "rook-ceph")).testing_caveat
+    assert all("storage-rook: disks wiped, copies are discarded after 5m" in form for form in forms)
     for text in (
-        f"storage-rook: namespace rook-ceph, disks wiped, copies are discarded after 5m; {tested}",
-        "storage-rook: checks: storage-rook/",
+        f"storage-rook: namespace rook-ceph; {tested}",
+        "checks: storage-rook/",
         "storage-rook: steps: beforeMachine: ",
         "storage-rook: waivers: disruption-budget/rook-ceph/",
         "storage-rook: permissions to read: list cephclusters.ceph.rook.io",
         "pods/exec in rook-ceph (amounts to admin)",
     ):
-        assert all(text in form for form in forms), text
+        assert [text in form for form in forms] == [True, False, False], text

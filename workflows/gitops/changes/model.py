@@ -37,6 +37,8 @@ class PoolChange:
     """Only the Cluster's `spec.topology.version` changes, which Cluster API applies to one pool after another."""
     successor: Successor | None = field(default=None, compare=False, repr=False)
     """For a control plane, its next machine after the commit."""
+    old_talos: str = ""  # the release that a machine gets before the commit; empty if it is unknown or not Talos
+    new_talos: str = ""
 
 
 @dataclass(frozen=True, slots=True)

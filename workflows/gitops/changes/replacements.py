@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.core.model import Pool
-from guards.judge.successor import Capabilities
+from guards.judge.successor import Capabilities, Successor
+from guards.judge.talos_version_sources import name_running_talos
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
 from guards.parameters import Scope
@@ -34,12 +35,26 @@ def find_replaced_pools(new_tree: Tree, old_tree: Tree) -> dict[ClusterKey, list
     """
     by_cluster: dict[ClusterKey, list[PoolChange]] = {}
     reader = SuccessorReader(new_tree, Capabilities())
+    old_reader = SuccessorReader(old_tree, Capabilities())
     for pair in comparison.pair_with_base_objects(new_tree, old_tree):
         for change in _changes_of(new_tree, old_tree, pair):
-            if change.pool.scope is Scope.CONTROL_PLANE:
-                change = replace(change, successor=next(reader.successors(*pair.after), None))
+            # The first successor of a Cluster with a topology is that of its control plane.
+            if change.pool.scope is Scope.CONTROL_PLANE or not change.pool.is_topology_managed:
+                new = next(reader.successors(*pair.after), None)
+                old = next(old_reader.successors(*pair.before), None)
+                change = _with_successors(change, new, old)
             by_cluster.setdefault(cluster_key_of(new_tree, pair.after), []).append(change)
     return by_cluster
+
+
+def _with_successors(change: PoolChange, new: Successor | None, old: Successor | None) -> PoolChange:
+    """Add what the pool's next machine shows, after the commit and before it."""
+    return replace(
+        change,
+        successor=new if change.pool.scope is Scope.CONTROL_PLANE else None,
+        old_talos=name_running_talos(old) if old else "",
+        new_talos=name_running_talos(new) if new else "",
+    )
 
 
 def _changes_of(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[PoolChange]:

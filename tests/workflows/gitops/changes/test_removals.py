@@ -116,7 +116,7 @@ def test_plan_suggests_the_submit_command_for_scaling_down_the_control_plane_but
     after: str, held: bool, tmp_path: Path
 ) -> None:
     found = of_files(commit(tmp_path, after, control_plane(5, GATED) if held else GATED))
-    assert any("submit" in command for each in found.insights for command in each.commands) is held
+    assert ("capi-rollout submit" in found.model_dump_json()) is held
 
 
 RELEASE = (

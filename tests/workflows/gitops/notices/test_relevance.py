@@ -8,8 +8,9 @@ from tests.support.plan.removals import Manifests, compare, outputs
 from tests.support.verify.trees import CLUSTER, REPOSITORY, application, committed, flux, git, newer, written
 from workflows.gitops.range_analysis import analyze_git_range
 from workflows.plan.document import Commits, of_files
-from workflows.plan.repeats import MAX_REASONS, truncate_reasons
+from workflows.plan.model import PoolPlan
 from workflows.plan.screen import render_plan
+from workflows.plan.summaries import list_reasons
 
 TREE = {"lab/all.yaml": CLUSTER, "by.yaml": flux("lab", "lab") + flux("web", "web"), "web/a.yaml": ""}
 BUMP = newer("workers")
@@ -192,8 +193,9 @@ def test_uncommitted_manifests_are_named_if_the_range_leaves_them_out(
 
 
 def test_long_list_of_changed_fields_is_cut() -> None:
-    why = [f"commands[{number}]" for number in range(40)]
-    assert (len(truncate_reasons(why)), truncate_reasons(why[:MAX_REASONS])) == (MAX_REASONS, why[:MAX_REASONS])
+    why = tuple(f"commands[{number}]" for number in range(40))
+    assert list_reasons(PoolPlan.model_construct(why=why)) == (*why[:7], "and 33 more (-o yaml lists all)")
+    assert list_reasons(PoolPlan.model_construct(why=why[:8])) == why[:8]
 
 
 @pytest.mark.thorough

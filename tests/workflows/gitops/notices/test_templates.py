@@ -62,8 +62,8 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     tree: Manifests, tmp_path: Path
 ) -> None:
     found = of_files(compare(tmp_path, tree, pointed("workers")))
-    assert format_headline(found.clusters[0]).startswith(
-        "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx, "
+    assert format_headline(found.clusters[0]) == (
+        "feasible: 4 machines to replace; not checked: MetalMachineTemplate default/homelabx"
     )
 
 
