@@ -42,7 +42,7 @@ class RuleFinding:
     explicit_waiver_name: str = ""  # the NAME of the waiver `RULE/NAME`; by default that of the object
     unchecked_summary: str = ""  # a short text for something that offline commands normally cannot check
     remedy: str = ""
-    """The fix, if the text leaves it out. It takes the place of a run's usual advice to correct or revert."""
+    """The fix, if the text leaves it out. It takes the place of a run's usual advice to correct the spec."""
 
     @property
     def waiver_name(self) -> str:

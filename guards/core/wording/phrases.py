@@ -28,6 +28,14 @@ def names_with_verb(machines: Collection[Machine]) -> str:
     return f"{join_machine_names(machines)} {'is' if len(machines) == 1 else 'are'}"
 
 
+def waiting_for(machines: Collection[Machine]) -> str:
+    """Return what a hold awaits of these machines, as in `waiting for a to be deleted, and for b to be available`."""
+    leaving = [machine for machine in machines if machine.deleting_since or machine.is_leaving_etcd]
+    staying = [machine for machine in machines if machine not in leaving]
+    goals = ((leaving, "to be deleted"), (staying, "to be available"))
+    return "waiting " + ", and ".join(f"for {join_machine_names(group)} {goal}" for group, goal in goals if group)
+
+
 def unmet_conditions(machine: Machine) -> tuple[str, ...]:
     """Return the conditions from the `requiredConditions` parameter that a Ready machine does not meet.
 

@@ -31,7 +31,7 @@ def replaced_after(lab: Lab, name: str, **parameters: str) -> float:
 
 def assert_replaced(lab: Lab, run: Run, name: str) -> None:
     assert (run.exit, lab.removed[-1:]) == (0, [name]), run.sentence
-    assert not re.search(rf"waiting for {name}\b.*\[(budget|quorum)\]", run.log)
+    assert not re.search(rf"(waiting for {name}\b|{name} is not stable).*\[(budget|quorum)\]", run.log)
 
 
 @pytest.mark.parametrize("name", NAMES)

@@ -30,7 +30,7 @@ SETTLED = 100
 """The seconds without a change after which a machine that is down no longer looks as if it were starting."""
 MINUTE = 60.0
 UNDO = "revert or correct a commit"
-BAD_COMMIT = re.compile(r"revert or correct the last change to \w+ ([\w-]+)")
+BAD_COMMIT = re.compile(r"correct the (?:last change to|spec of) \w+ ([\w-]+)")
 LOST_HOST = re.compile(r"[Ii]f the host of (\S+) is lost")
 NEW_TEMPLATE = re.compile(r"[Cc]hange the template of \w+ ([\w-]+) in git")
 SPEC_AT_FAULT = re.compile(r"[Ii]f the spec of (\S+) is at fault")

@@ -86,7 +86,7 @@ def test_a_revert_after_the_control_plane_is_refused_and_that_of_the_workers_fin
     run = lab.run(acknowledge="true")
     run.refused("downgrade")
     assert "revert only the workers" in run.sentence
-    assert "correct or revert" not in run.sentence
+    assert "correct the spec" not in run.sentence
     assert lab.removed == removed
 
     commit(lab, NEW, "cp")

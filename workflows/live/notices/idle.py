@@ -29,7 +29,7 @@ from guards.core.gate.replacements.baselines import (
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.hosts.tracking import can_read_servers, is_any_host_awaited
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -103,7 +103,7 @@ def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedie
         what=cause,
         cause=cause,
         impact="Until they work again, no run succeeds, and no healthy machine goes that the rollout has not replaced.",
-        remedies=(inspect, revert_commit_remedy(poll), *submit_remedies, skip_cluster_remedy(poll)),
+        remedies=(inspect, *revert_remedies(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
 
 

@@ -5,26 +5,28 @@ removal could cost etcd its quorum, or destroy the last copy of some data. An op
 or decide to wipe it.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from guards.core.advice.diagnoses.new_machines import is_starting
-from guards.core.advice.remedies.preparations import last_worker_warning, sibling_machines
+from guards.core.advice.remedies.preparations import count_surplus, last_worker_warning
 from guards.core.advice.remedies.stopped_pools import stop_outlasts_commit
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import is_down, never_had_a_node
 from guards.core.gate.machines.last_copies import down_machines_with_data, hosts_keep_disks
-from guards.core.gate.machines.order import count_deleted_first, exclude_deleting
+from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, sibling_machines
 from guards.core.gate.machines.removals import holds_no_data
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.versions import revert_limit
 from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.gate.replacements.records import open_replacements
+from guards.core.gate.replacements.rollout_machines import has_commit, spec_change_text
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
+from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Remedy, Risk, Start, Step, new_run_remedy
 from guards.shared.runs import RunKind
 
@@ -74,50 +76,57 @@ def needed_down_machines(poll: Poll, pool: Pool) -> list[Machine]:
     return down
 
 
-def data_keeping_remedies(poll: Poll, failure: FailedMachine) -> Iterator[Remedy]:
-    """Yield the remedies that remove the cause of the failure, such as adding a host or reverting a change.
+def data_keeping_remedies(poll: Poll, pool: Pool, machines: Sequence[Machine]) -> Iterator[Remedy]:
+    """Yield the remedies that remove the cause for the pool's failed machines, such as adding a host.
 
-    The remedies suggest a new run with the parameters of `poll`.
+    The remedies suggest a new run with the parameters of `poll`. The fixes that only need that run share one remedy.
     """
-    pool, machine = failure.pool, failure.machine
     run = commands.submit_for_pool(poll, pool, acknowledge=True)
-    yield commands.repair_remedy(poll, machine)
+    yield from (commands.repair_remedy(poll, machine) for machine in machines)
 
+    fixes = []
     # A machine that still waits for its bootstrap data would not be helped by another host.
-    has_host = bool(machine.node_name) or machine.has_host
-    if not has_host and not machine.awaits_bootstrap_data:
-        yield new_run_remedy(run, Step(f"{machine.name} waits for a host, so add one"))
-
-        machine_count = len(exclude_deleting(poll.snapshot.machines_in_pool(pool)))
-        # The scale-down would take a machine that may have a last copy, which a repair run refuses.
-        needs_word = recorded_last_copies(poll) or len(down_machines_with_data(poll)) > 1
-        is_refused = run.kind is RunKind.REPAIR and needs_word
-        if machine.scope is Scope.WORKERS and machine_count <= pool.replicas and not is_refused:
-            warning = _wipe_warning(poll, pool, machine)
-            risk = Risk.DATA if warning or hosts_keep_disks(poll) else Risk.NOTHING
-            yield new_run_remedy(run, *_scale_down_steps(poll, pool, machine, warning), loss=risk)
-
-    if not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine):
-        revert = f"revert or correct the last change to {pool} without lowering its replicas"
-        step = Step(f"if the spec is at fault, {revert}{revert_limit(poll.snapshot)}")
+    hostless = [each for each in machines if not (each.node_name or each.has_host or each.awaits_bootstrap_data)]
+    if hostless:
+        need = "waits for a host, so add one" if len(hostless) == 1 else "wait for hosts, so add them"
+        fixes.append(f"{join_machine_names(hostless)} {need}")
+    if any(not machine.outdated_reasons and _may_have_a_bad_spec(poll, pool, machine) for machine in machines):
+        change = f"{spec_change_text(poll, pool)} without lowering its replicas{revert_limit(poll.snapshot)}"
+        fix = f"if the spec is at fault, {change}"
         is_triggered = pool.scope is Scope.CONTROL_PLANE and poll.has_trigger and not stop_outlasts_commit(poll)
         if is_triggered and poll.parameters.kind is not RunKind.REPAIR:
-            yield replace(new_run_remedy(None, step), start=Start.AUTOMATIC)
+            yield replace(new_run_remedy(None, Step(fix)), start=Start.AUTOMATIC)
         else:
-            yield new_run_remedy(run, step)
+            fixes.append(fix)
+    if fixes:
+        yield new_run_remedy(run, Step(", or ".join(fixes)))
+    if hostless:
+        yield from _scale_down_remedies(poll, pool, hostless[0], run)
+
+
+def _scale_down_remedies(poll: Poll, pool: Pool, hostless: Machine, run: AdvisedRun) -> Iterator[Remedy]:
+    """Yield the remedy that does without the worker's host."""
+    # The scale-down would take a machine that may have a last copy, which a repair run refuses.
+    needs_word = recorded_last_copies(poll) or len(down_machines_with_data(poll)) > 1
+    is_refused = run.kind is RunKind.REPAIR and needs_word
+    if hostless.scope is Scope.WORKERS and count_surplus(poll, pool) <= 0 and not is_refused:
+        warning = _wipe_warning(poll, pool, hostless)
+        risk = Risk.DATA if warning or hosts_keep_disks(poll) else Risk.NOTHING
+        yield new_run_remedy(run, *_scale_down_steps(poll, pool, hostless, warning), loss=risk)
 
 
 def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the pool's current spec could be why the machine is down.
 
     The spec is suspected if the machine never came into service, if the replacement that created it is incomplete, or
-    if no machine with that spec is available.
+    if no machine with that spec is available after a commit.
     """
     if holds_no_data(poll, machine) or not machine.node_name:
         return True
     if any(replacement.successor_name == machine.name for replacement in open_replacements(poll)):
         return True
-    return not any(is_available(peer) and not peer.outdated_reasons for peer in poll.snapshot.machines_in_pool(pool))
+    peers = poll.snapshot.machines_in_pool(pool)
+    return has_commit(poll, pool) and not any(is_available(peer) and not peer.outdated_reasons for peer in peers)
 
 
 def _wipe_warning(poll: Poll, pool: Pool, hostless: Machine) -> str:
@@ -155,7 +164,7 @@ def _scale_down_steps(poll: Poll, pool: Pool, hostless: Machine, warning: str) -
 def _workers_at_risk(poll: Poll, pool: Pool, hostless: Machine) -> list[Machine]:
     """Return the workers with data that a scale-down by one may take without a permit."""
     peers = sibling_machines(poll, pool, hostless)
-    if len(peers) < pool.replicas:
+    if len(peers) + 1 < pool.replicas:
         return []  # only a MachineSet that has all the pool's replicas scales down without a permit
 
     at_risk = []

@@ -11,12 +11,17 @@ gate does not hold it, so the operator must verify that etcd keeps its quorum wi
 from collections.abc import Iterator
 
 from guards.core.advice.diagnoses.unused_permits import passed_over_members
-from guards.core.advice.remedies.preparations import count_surplus, sibling_machines
+from guards.core.advice.remedies.preparations import count_surplus
 from guards.core.advice.remedies.replace_runs import replace_remedies
 from guards.core.gate.conditions.wiping import marking_remedy
 from guards.core.gate.machines.etcd_evidence import has_talos_control_plane, objections_of_members
 from guards.core.gate.machines.health import is_down, unstable_uids
-from guards.core.gate.machines.order import count_deleted_first, exclude_deleting, is_skipped_by_update
+from guards.core.gate.machines.order import (
+    count_deleted_first,
+    exclude_deleting,
+    is_skipped_by_update,
+    sibling_machines,
+)
 from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.model import Machine, Pool

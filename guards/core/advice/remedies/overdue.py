@@ -20,7 +20,7 @@ from guards.core.gate.replacements.baselines import build_comparison, skip_workl
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import are_after_hooks_due, blame_key, find_successor
 from guards.core.gate.replacements.records import open_replacements, pool_reference
-from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.model import Machine
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
@@ -70,7 +70,7 @@ def _unsteady_workload_remedies(poll: Poll) -> Iterator[Remedy]:
         if successor := find_successor(poll, record):
             command = shlex.join(("kubectl", "describe", "node", successor.node_name))
             yield in_workload_cluster(inspection_remedy(f"check Node {successor.node_name}", command))
-    yield revert_commit_remedy(poll)
+    yield from revert_remedies(poll)
     yield from (skip_workloads_remedy(poll, record) for record in records)
 
 

@@ -77,12 +77,6 @@ def conditional_run(condition: str, steps: list[Step], text: str, run: AdvisedRu
     return new_run_remedy(run, *worded, text=text, loss=loss)
 
 
-def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
-    """Return the machines among which this one's MachineSet or control plane picks the next to remove."""
-    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
-    return [peer for peer in machines if peer.machine_set_uid == machine.machine_set_uid]
-
-
 def count_surplus(poll: Poll, pool: Pool) -> int:
     """Return how many more machines the pool has than replicas. Negative if it has fewer."""
     return len(exclude_deleting(poll.snapshot.machines_in_pool(pool))) - pool.replicas

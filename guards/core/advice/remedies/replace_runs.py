@@ -27,7 +27,7 @@ from guards.core.gate.machines.health import DOWN_AFTER
 from guards.core.gate.machines.last_copies import down_machines_with_data
 from guards.core.gate.machines.named import named_pool, uses_permit
 from guards.core.gate.machines.removals import holds_no_data
-from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.replacements.checks import checks_for_pools, failing_checks
 from guards.core.gate.replacements.rollout_machines import is_from_this_rollout
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available
@@ -144,8 +144,7 @@ def find_replace_run(poll: Poll, machine: Machine, suspected_checks: Collection[
     checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
     if not is_available(machine):
         suspected_checks = [*suspected_checks, *(each for each in checks if each not in poll.snapshot.check_readings)]
-    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
-    failing = [check for check, wait in waits.items() if check in suspected_checks or (wait and is_failing_check(wait))]
+    failing = {*failing_checks(poll, machine), *(check for check in checks if check in suspected_checks)}
     for has_word in (False, True):
         run_poll = _simulate(poll, machine, has_word=has_word)
         pool = named_pool(run_poll)

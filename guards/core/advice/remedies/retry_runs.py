@@ -21,14 +21,14 @@ from typing import NamedTuple
 
 from guards.core.advice.diagnoses.new_machines import was_seen_ready
 from guards.core.advice.remedies.other_runs import stop_run_step
-from guards.core.advice.remedies.preparations import conditional_run, sibling_machines
+from guards.core.advice.remedies.preparations import conditional_run
 from guards.core.advice.remedies.replace_runs import assess_loss, find_replace_run
 from guards.core.advice.remedies.stopped_pools import successor_note
 from guards.core.gate.conditions.removal_checks import describe_other_outages
 from guards.core.gate.conditions.upgrade_cycle import count_blocked_replicas
 from guards.core.gate.machines.accounting import gate_of, machines_in_set
 from guards.core.gate.machines.health import is_down
-from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
+from guards.core.gate.machines.order import exclude_deleting, sibling_machines, sort_by_deletion_order
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import is_retried
 from guards.core.gate.machines.roster import find_record_pool
@@ -36,7 +36,7 @@ from guards.core.gate.machines.versions import could_join_now, find_blocking_ske
 from guards.core.gate.replacements.checks import checks_for_pools, is_failing_check
 from guards.core.gate.replacements.hooks import configured_hooks, find_successor
 from guards.core.gate.replacements.records import completion_waits, open_replacements
-from guards.core.gate.replacements.rollout_machines import has_further_commit, is_from_this_rollout
+from guards.core.gate.replacements.rollout_machines import has_further_commit, is_from_this_rollout, spec_change_text
 from guards.core.gate.replacements.running_hooks import is_in_hook_stage
 from guards.core.model import Machine, MachineSet, Pool
 from guards.core.poll import Poll, is_available
@@ -173,10 +173,8 @@ def _plan_revert(poll: Poll, pool: Pool, successor: Machine) -> _RevertPlan:
         another_goes_first = any(machine_set.is_outdated for machine_set in older_sets)
     else:
         # To revert a revert would bring back the bad spec.
-        change = (
-            "commit a working spec of" if has_further_commit(poll, pool) else "revert or correct the last change to"
-        )
-        commits.append(f"{change} {pool}{revert_limit(poll.snapshot)}")
+        change = f"commit a working spec of {pool}" if has_further_commit(poll, pool) else spec_change_text(poll, pool)
+        commits.append(change + revert_limit(poll.snapshot))
         another_goes_first = bool(older_sets)  # a correction leaves every older MachineSet outdated
 
     if not another_goes_first or is_down(successor, poll):
@@ -248,7 +246,7 @@ def _marking_steps(poll: Poll, replacement: Replacement, pool: Pool, successor: 
     if pool.scope is Scope.CONTROL_PLANE and is_next:
         return []
 
-    siblings = [sibling for sibling in sibling_machines(poll, pool, successor) if sibling is not successor]
+    siblings = sibling_machines(poll, pool, successor)
     text = f"make {successor.name} go first"
     # The annotation survives an in-place update, and the provider would then keep picking this machine.
     if replacement.is_in_place:

@@ -194,8 +194,10 @@ def _machine_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> I
         next_run_poll = assessment.repair_poll
     else:
         next_run_poll = simulate_next_run(poll, scope=poll.parameters.scope, pools=poll.parameters.pools)
-    for failure in assessment.failures[:_MAX_ADVISED_MACHINES]:
-        yield from data_keeping_remedies(next_run_poll, failure)
+    advised = assessment.failures[:_MAX_ADVISED_MACHINES]
+    for pool in {failure.pool.uid: failure.pool for failure in advised}.values():
+        machines = [failure.machine for failure in advised if failure.pool is pool]
+        yield from data_keeping_remedies(next_run_poll, pool, machines)
 
 
 def _missing_machine_remedies(poll: Poll, pool: Pool) -> Iterator[Remedy]:

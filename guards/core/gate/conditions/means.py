@@ -30,7 +30,7 @@ from guards.core.gate.machines.named import (
     updated_pin,
     with_successor_version,
 )
-from guards.core.gate.machines.order import exclude_deleting
+from guards.core.gate.machines.order import exclude_deleting, sibling_machines
 from guards.core.gate.machines.prediction import predict_removals, predict_repairs
 from guards.core.gate.machines.removals import Loss, Removal, classify_loss
 from guards.core.gate.machines.requests import predict_scale_downs
@@ -89,7 +89,9 @@ def _choose_means(poll: Poll) -> Means | None:
 
     if not _is_certain(poll, means, wanted):
         to_mark = () if machine.has_delete_annotation else (machine,)
-        to_unmark = tuple(rival for rival in _rivals(poll, means) if rival.has_delete_annotation)
+        to_unmark = tuple(
+            rival for rival in sibling_machines(poll, means.pool, means.machine) if rival.has_delete_annotation
+        )
         return replace(means, to_mark=to_mark, to_unmark=to_unmark)
     if not (means.uses_permit or machine.has_delete_annotation) and _needs_mark_to_opt_in(poll, means):
         return replace(means, to_mark=(machine,))
@@ -151,17 +153,10 @@ def _is_certain(poll: Poll, means: Means, wanted: Removal) -> bool:
     """
     if wanted.machines != (means.machine,):
         return False
-    rivals = _rivals(poll, means)
+    rivals = sibling_machines(poll, means.pool, means.machine)
     if means.pool.scope is Scope.CONTROL_PLANE or not rivals:
         return True
     return means.machine.has_delete_annotation and not any(rival.has_delete_annotation for rival in rivals)
-
-
-def _rivals(poll: Poll, means: Means) -> list[Machine]:
-    """Return the other machines of the MachineSet, or of the control plane."""
-    named = means.machine
-    machines = exclude_deleting(poll.snapshot.machines_in_pool(means.pool))
-    return [each for each in machines if each.uid != named.uid and each.machine_set_uid == named.machine_set_uid]
 
 
 def note_named_machine(poll: Poll) -> RunState:

@@ -25,7 +25,7 @@ from guards.core.gate.machines.versions import waits_for_control_plane
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, may_be_starting
 from guards.core.verdict import Finding
-from guards.core.wording.phrases import join_machine_names, names_with_verb
+from guards.core.wording.phrases import join_machine_names, names_with_verb, waiting_for
 from guards.parameters import Scope
 
 
@@ -58,7 +58,7 @@ def _check_one_at_a_time(poll: Poll, pool: Pool) -> Iterator[Finding]:
     if pool.scope is Scope.CONTROL_PLANE:  # a damaged worker's deletion may never end, and etcd must not wait for that
         awaited = _exclude_damaged_workers(poll, awaited)
     if awaited:
-        yield Finding("order", f"waiting for {join_machine_names(awaited)}")
+        yield Finding("order", waiting_for(awaited))
 
     lacks_a_machine = len(poll.snapshot.machines_in_pool(pool)) < pool.replicas
     if lacks_a_machine and not waits_for_control_plane(poll.snapshot, pool):

@@ -28,7 +28,7 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_available, is_in_update, is_ready, max_unavailable_in
 from guards.core.verdict import Finding
 from guards.core.wording import commands
-from guards.core.wording.phrases import join_machine_names, join_truncated
+from guards.core.wording.phrases import join_machine_names, join_truncated, names_with_verb, waiting_for
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, new_run_remedy
@@ -52,7 +52,7 @@ def budget_holds(request: PermitRequest) -> Iterator[Finding]:
         submit = commands.submit_with_budget_per_scope(poll)
         separate_budgets = new_run_remedy(submit, text="roll with a budget for each scope")
         yield from upgrade_cycle_holds(poll, pool, request.removal, "the shared budget is used up", separate_budgets)
-    yield Finding("budget", f"waiting for {join_truncated(usage)} (budget {limit})")
+    yield Finding("budget", f"the budget of {limit} is in use by {join_truncated(usage)}")
 
 
 def _count_budget_usage(request: PermitRequest, scopes: Collection[Scope], peers: list[Pool]) -> dict[str, int]:
@@ -108,8 +108,7 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     if is_deleting or count_stable_machines(poll, pool) + len(may_be_down) < pool.replicas:
         all_unstable = unstable_uids(poll)
         unstable = [machine for machine in must_be_up if machine.uid in all_unstable]
-        awaited = join_machine_names(unstable) if unstable else "a replacement"
-        yield Finding("budget", f"waiting for {awaited}")
+        yield Finding("budget", _describe_incomplete_pool(poll, removal, unstable))
 
     updating = [machine for machine in must_be_up if is_in_update(machine, poll)]
     if updating:  # the count above overlooks them if the pool has a surplus
@@ -117,6 +116,15 @@ def one_machine_per_pool_holds(request: PermitRequest) -> Iterator[Finding]:
     # Even if every permit is used, only one machine may be down, or as many as are already waiting for a repair.
     if count_worst_case_down(poll, pool, [removal.permit]) > max(1, len(may_be_down)):
         yield Finding("budget", "an earlier permit of this pool may still be used")
+
+
+def _describe_incomplete_pool(poll: Poll, removal: Removal, unstable: list[Machine]) -> str:
+    if others := [machine for machine in unstable if machine not in removal.machines]:
+        return waiting_for(others)
+    if unstable:
+        limit = format_duration(poll.parameters.repair_after)
+        return f"{names_with_verb(unstable)} not stable, and must first recover or stay down for {limit} (repairAfter)"
+    return "waiting for a replacement to be created"
 
 
 def reboot_holds(request: PermitRequest) -> Iterator[Finding]:

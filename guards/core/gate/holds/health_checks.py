@@ -10,7 +10,7 @@ from guards.core.gate.machines.health_checks import reason_to_keep
 from guards.core.gate.machines.removals import Loss, holds_no_data
 from guards.core.gate.machines.roster import is_departing
 from guards.core.verdict import Finding
-from guards.core.wording.phrases import join_machine_names
+from guards.core.wording.phrases import waiting_for
 from guards.parameters import Scope
 
 
@@ -26,7 +26,7 @@ def health_check_turn_holds(request: PermitRequest) -> Iterator[Finding]:
 
     leaving = [other for other in poll.snapshot.machines if is_departing(other) and not holds_no_data(poll, other)]
     if leaving and removal.loss is not Loss.NOTHING:
-        yield Finding("order", f"waiting for {join_machine_names(leaving)}")
+        yield Finding("order", waiting_for(leaving))
     if request.pool.scope is Scope.WORKERS and removal.loss is not Loss.NOTHING:
         yield from unsettled_control_plane_holds(poll)
 

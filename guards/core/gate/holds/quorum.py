@@ -8,7 +8,7 @@ from guards.core.gate.machines.etcd_evidence import are_peers_running, objection
 from guards.core.gate.machines.health import is_named, is_stable
 from guards.core.poll import is_in_update, is_ready
 from guards.core.verdict import Finding
-from guards.core.wording.phrases import join_machine_names, join_truncated
+from guards.core.wording.phrases import join_truncated, waiting_for
 from guards.parameters import Scope
 
 
@@ -24,7 +24,7 @@ def quorum_holds(request: PermitRequest) -> Iterator[Finding]:
 
     unstable = [machine for machine in machines if machine is not target and not is_stable(machine, poll)]
     if unstable:
-        yield Finding("quorum", f"waiting for {join_machine_names(unstable)}")
+        yield Finding("quorum", waiting_for(unstable))
 
     # A machine that its update has broken never settles, and must be able to go. For the named one, see `reboot_holds`.
     is_target_awaited = not (removal.takes_only_unavailable or is_named(target, poll))

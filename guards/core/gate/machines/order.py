@@ -59,6 +59,12 @@ def exclude_deleting(machines: Iterable[Machine]) -> list[Machine]:
     return [machine for machine in machines if machine.deleting_since is None]
 
 
+def sibling_machines(poll: Poll, pool: Pool, machine: Machine) -> list[Machine]:
+    """Return the other machines among which this one's MachineSet or control plane picks the next to remove."""
+    machines = exclude_deleting(poll.snapshot.machines_in_pool(pool))
+    return [peer for peer in machines if peer.uid != machine.uid and peer.machine_set_uid == machine.machine_set_uid]
+
+
 def sort_by_deletion_order(snapshot: Snapshot, pool: Pool, machines: Iterable[Machine]) -> tuple[Machine, ...]:
     """Sort machines of one pool so that the one its controller removes next comes first."""
     if pool.removal_order:

@@ -24,7 +24,7 @@ def fix_remedies(outcome: PreconditionOutcome) -> tuple[Remedy, ...]:
     if outcome.remedies:
         return outcome.remedies
     if outcome.needs_commit:
-        return (safe_remedy("correct or revert the change in git"),)
+        return (safe_remedy(f"correct the spec of {outcome.pool_reference} in git"),)
     return (safe_remedy("fix the cause"),)
 
 

@@ -8,9 +8,10 @@ from collections.abc import Collection
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.roster import pool_key_of
-from guards.core.model import Pool
+from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, timestamp_age
 from guards.core.verdict import Wait
+from guards.shared.canary import pool_key
 from guards.shared.check_specs import Check
 from guards.shared.durations import format_duration
 
@@ -83,6 +84,13 @@ def find_check_wait(poll: Poll, check: Check, after: datetime | None, occasion: 
     return Wait(
         "check", reason, detail=reading.seen, until=stable_at, key=ROUTINE_WAIT_KEY, awaited_description=subject
     )
+
+
+def failing_checks(poll: Poll, machine: Machine) -> list[Check]:
+    """Return the health checks of the machine's pool that fail, or whose result is out of date."""
+    checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
+    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
+    return [check for check, wait in waits.items() if wait and is_failing_check(wait)]
 
 
 def is_routine_wait(wait: Wait) -> bool:

@@ -8,6 +8,7 @@ breaks. A commit then outdates w-4, which is thus *released*. Had that commit fo
 have begun a further rollout, in which w-4 is old.
 """
 
+from guards.core.gate.machines.outdated import pending_topology_change
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.machines.versions import (
@@ -186,6 +187,30 @@ def _find_released_names(poll: Poll) -> set[str]:
     return set(baseline.released_names) if baseline else set()
 
 
+def has_commit(poll: Poll, pool: Pool) -> bool:
+    """Return whether the pool shows a change of its spec. Without one, no message advises a revert.
+
+    It does if a machine has yet to get that spec, or has got it in this rollout. A successor that came without a
+    permit, as after a manual delete, shows a change only if the pool has no earlier machine.
+    """
+    machines = poll.snapshot.machines_in_pool(pool)
+    if any(machine.outdated_reasons or machine.in_place_update_message for machine in machines):
+        return True
+    if pending_topology_change(poll.snapshot, pool) or has_further_commit(poll, pool):
+        return True
+    records = tracked_records(poll)
+    recreated_names = {
+        record.successor_name for record in (*records.replacements, *records.passed) if record.cause is not Cause.PERMIT
+    }
+    new_names = {machine.name for machine in machines if is_from_this_rollout(poll, machine)}
+    return bool(new_names - recreated_names) or 0 < len(new_names) == len(machines)
+
+
+def spec_change_text(poll: Poll, pool: Pool) -> str:
+    """Return the instruction for a pool whose spec is at fault."""
+    return f"revert or correct the last change to {pool}" if has_commit(poll, pool) else f"correct the spec of {pool}"
+
+
 def has_further_commit(poll: Poll, pool: Pool) -> bool:
     """Return whether the pool's spec has changed again since the rollout gave it a machine. That may be a revert."""
     baseline = rollout_baseline(poll)
@@ -219,7 +244,12 @@ def _version_to_restore(poll: Poll) -> str:
     return "" if has_begun else max(versions, key=scan_version)
 
 
-def revert_commit_remedy(poll: Poll) -> Remedy:
+def revert_remedies(poll: Poll) -> tuple[Remedy, ...]:
+    """Return the advice to revert for a broken workload, or no remedy if nothing was committed."""
+    return (_revert_remedy(poll),) if any(has_commit(poll, pool) for pool in poll.snapshot.pools) else ()
+
+
+def _revert_remedy(poll: Poll) -> Remedy:
     """Return the advice to take a bad commit back, with the versions that the control plane must keep.
 
     No revert is advised for a pool with a further commit, because to revert that may bring back the bad spec.

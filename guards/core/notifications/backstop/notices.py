@@ -22,7 +22,7 @@ from guards.core.advice.reports.certificates import describe_due_expiry
 from guards.core.gate.conditions.whole_cluster import describe_owed
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.lease_state import LeaseState
 from guards.core.notifications.backstop.blocked_sync import with_blocked_sync_advice
 from guards.core.notifications.backstop.machine_problems import (
@@ -288,7 +288,7 @@ def _idle_findings(idle: _IdleCluster) -> tuple[Finding, ...]:
     preflight_findings = idle.next_run.findings
     remedies: tuple[Remedy, ...]
     if idle.workload_problems:
-        remedies = (commands.explain_remedy(poll), revert_commit_remedy(poll))
+        remedies = (commands.explain_remedy(poll), *revert_remedies(poll))
     elif idle.awaits_turn:
         remedies = (commands.explain_remedy(poll),)
         preflight_findings = tuple(map(_without_new_run, preflight_findings))

@@ -12,14 +12,13 @@ from guards.core.gate.conditions.named_machine import replace_refusals
 from guards.core.gate.conditions.removal_checks import needs_word
 from guards.core.gate.machines.accounting import usable_permits
 from guards.core.gate.machines.named import has_unused_go_ahead, is_deserted, machine_to_delete
-from guards.core.gate.replacements.checks import checks_for_pools, find_check_wait, is_failing_check
+from guards.core.gate.replacements.checks import failing_checks
 from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.poll import Poll
 from guards.core.undone import describe_unused_preparations
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
-from guards.shared.canary import pool_key
 from guards.shared.messages.remedies import new_run_remedy
 
 
@@ -43,9 +42,7 @@ def _with_failing_checks(poll: Poll, cause: Finding) -> Finding:
     machine = machine_to_delete(poll)
     if machine is None or poll.parameters.repair_machines:
         return cause
-    checks = checks_for_pools(poll, [pool_key(machine.scope, machine.pool)])
-    waits = {check: find_check_wait(poll, check, after=None, occasion="") for check in checks}
-    failing = [check for check, wait in waits.items() if wait and is_failing_check(wait)]
+    failing = failing_checks(poll, machine)
     if not failing or not needs_word(poll, machine, failing):
         return cause
     names = join_truncated(f"check {check.name}" for check in failing)

@@ -124,7 +124,7 @@ EXPENDABLE = SICK | {"etcd_safe_to_remove_names": ("cp-1",)}
 HELD_UP = {"health_problems": ("a component is down",)}
 QUORUM = {
     "healthy": ({}, None),
-    "peer-is-down": ({"cp": "old rebooting old"} | TWO, ("quorum", "waiting for cp-2")),
+    "peer-is-down": ({"cp": "old rebooting old"} | TWO, ("quorum", "waiting for cp-2 to be available")),
     "peer-is-missing": ({"cp": "old old"}, ("quorum", "2 of 3 machines exist")),
     "settling": ({"cp": "old+updated old old"}, ("quorum", "in-place update of cp-1")),
     "rebooting": ({"cp": "old+rebooting old old"}, ("quorum", "cp-1 to come back")),
@@ -262,26 +262,30 @@ STRANDED = {"cp": "old+v1.34 old+v1.34 old+v1.34", "w": "new new"} | SHARED
 BUDGET = {
     "successor-is-missing": ("w", {"w": "old old", "w_pool": sets(2, 1)}, ("budget", "waiting for a replacement")),
     "successor-is-starting": ("w", {"w": "old old just-ready"} | TWO, ("budget", "waiting for w-3")),
-    "rebooting": ("w", {"w": "old+rebooting old old"}, ("budget", "waiting for w-1")),
-    "still-deleting": ("w", {"w": "old+deleting old old new"}, ("budget", "waiting for w-1")),
+    "rebooting": ("w", {"w": "old+rebooting old old"}, ("budget", "w-1 is not stable, and must first recover")),
+    "still-deleting": ("w", {"w": "old+deleting old old new"}, ("budget", "waiting for w-1 to be deleted")),
     "own-unavailability": ("w", {"w": DEGRADED}, None),
     "own-unavailability-is-not-named": (
         "w",
         {"w": DEGRADED, "x": "rebooting new new"},
-        ("budget", "waiting for MachineDeployment x (budget 1)"),
+        ("budget", "the budget of 1 is in use by MachineDeployment x"),
     ),
     "degraded-beside-starting": ("w", {"w": "old+degraded old just-ready"}, ("budget", "waiting for w-3")),
     "update-beside-surplus": ("w", {"w": "old old new updating"}, ("budget", "in-place update of w-4")),
     "earlier-permit": ("w", {"permits": [permit("w-old", 1, revoked=1)]}, EARLIER),
     "permit-of-another-set": ("w", {"w": "old old new", "permits": [permit("w-new", 0, revoked=1)]}, EARLIER),
     "surplus-no-more": ("w", {"w": SURPLUS, "permits": [permit("w-new", 2, revoked=1)]}, EARLIER),
-    "other-pool": ("w", {"x": "rebooting new new"}, ("budget", "waiting for MachineDeployment x (budget 1)")),
+    "other-pool": ("w", {"x": "rebooting new new"}, ("budget", "the budget of 1 is in use by MachineDeployment x")),
     "other-pool-of-two": ("w", {"x": "rebooting new new"} | TWO, None),
     "healthy-orphan": ("w", {"x": "new new new orphaned"}, None),
     "one-orphan-of-two": ("w", {"x": "new new new orphaned+off"} | TWO, None),
-    "orphans": ("w", {"x": "new new new orphaned+deleting orphaned+off"} | TWO, ("budget", "for x-4, x-5 (budget 2)")),
+    "orphans": (
+        "w",
+        {"x": "new new new orphaned+deleting orphaned+off"} | TWO,
+        ("budget", "in use by x-4, x-5"),
+    ),
     "other-scope": ("cp", {"w": "rebooting new new orphaned+off"}, None),
-    "shared": ("cp", {"w": "rebooting new new"} | SHARED, ("budget", "waiting for MachineDeployment w (")),
+    "shared": ("cp", {"w": "rebooting new new"} | SHARED, ("budget", "in use by MachineDeployment w")),
     "degraded-member": ("cp", {"cp": DEGRADED} | SHARED, None),
     "cycle": ("cp", STRANDED, ("cycle", f"for each scope: {SUBMIT} --budget-scope scope; or as a last resort, permit")),
     "cycle-names-the-pool": ("cp", STRANDED, ("cycle", "MachineDeployment w lacks a machine")),
@@ -291,7 +295,7 @@ BUDGET = {
         {"w": "old+degraded old+degraded old"} | TWO,
         ("repair-after", "last copy"),
     ),
-    "two-repairs-in-a-budget-of-one": ("w", {"w": "old+degraded old+degraded old"}, ("budget", "(budget 1)")),
+    "two-repairs-in-a-budget-of-one": ("w", {"w": "old+degraded old+degraded old"}, ("budget", "the budget of 1")),
     "healthy-beside-a-repair": ("w", {"w": "old old degraded"} | TWO, ("budget", "waiting for w-3")),
     "reboot-outside-the-run": (
         "cp",
@@ -308,7 +312,9 @@ def test_removal_is_held_when_unavailability_budget_is_used_up(pool, state, expe
 
 def test_budget_of_the_control_plane_is_capped_at_the_members_that_etcd_can_lose():
     found = reasons("cp", {"cp": "old rebooting rebooting"} | TWO)
-    assert [each.text for each in found if each.rule == "budget"] == ["waiting for TalosControlPlane cp (budget 1)"]
+    assert [each.text for each in found if each.rule == "budget"] == [
+        "the budget of 1 is in use by TalosControlPlane cp"
+    ]
 
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine"

@@ -1,16 +1,19 @@
 """A printed remedy destroys nothing that its message does not name."""
 
+from dataclasses import replace
+
 import pytest
 
 from guards.core.advice.remedies.manual_repairs import find_blocked_repairs, manual_delete_remedy
 from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.advice.reports.gate_summary import summarize_gate
+from guards.core.replacements import Cause
 from guards.core.verdict import Finding
 from guards.shared.check_specs import encode_checks
 from guards.shared.messages.remedies import Risk
 from guards.shared.messages.sentences import format_findings, format_with_remedies
 from tests.support.core.builders import after
-from tests.support.gate.polls import STATES, cases, make_poll, permit
+from tests.support.gate.polls import OBSERVED, STATES, cases, make_poll, permit, record
 from tests.support.rollouts.checked import CHECK
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
@@ -140,3 +143,37 @@ def test_member_that_stops_its_provider_is_deleted_by_hand_only_if_no_run_can_ta
     message = format_findings([stall, *find_blocked_repairs(poll)])
     assert (message.count("--replace cp-1"), message.count("delete machines")) == (replacements, deletes)
     assert message.count("its data exists elsewhere") == replacements + deletes
+
+
+def steps_of(remedies):
+    return " ".join(step.text for remedy in remedies for step in remedy.steps)
+
+
+@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("state", ["broken", "off", "degraded", "hostless", "nodeless", "unbooted"])
+@pytest.mark.parametrize("count", [1, 3])
+def test_no_revert_is_advised_if_nothing_was_committed(pool, state, count):
+    poll = make_poll(**{pool: " ".join([f"new+{state}"] * count + ["new"] * (3 - count))}, **OBSERVED)
+    assert "revert" not in steps_of(suggest_remedies(poll))
+
+
+SUCCESSORS = {
+    "a rollout is under way": ("old old new+broken", Cause.UNPERMITTED, True),
+    "it is the rollout's last": ("new new new+broken", Cause.PERMIT, True),
+    "a person has deleted a machine": ("new new new+broken", Cause.UNPERMITTED, False),
+    "a person has named one": ("new new new+broken", Cause.GO_AHEAD, False),
+}
+
+
+@pytest.mark.parametrize(("workers", "cause", "is_reverted"), **cases(SUCCESSORS))
+def test_spec_of_a_failed_successor_is_reverted_after_a_commit_and_otherwise_corrected(workers, cause, is_reverted):
+    advice = steps_of(suggest_remedies(make_poll(w=workers, records=[replace(record("w", "w-3"), cause=cause)])))
+    assert ("revert" in advice, "correct the spec of" in advice) == (is_reverted, not is_reverted)
+
+
+@pytest.mark.parametrize(("pool", "state"), [("w", "broken"), ("w", "off"), ("cp", "broken"), ("cp", "hostless")])
+def test_three_failed_machines_get_no_command_twice(pool, state):
+    remedies = suggest_remedies(make_poll(**{pool: " ".join([f"new+{state}"] * 3)}, **OBSERVED))
+    offers = [command for remedy in remedies for command in remedy.commands]
+    assert offers
+    assert len(set(offers)) == len(offers)

@@ -8,7 +8,7 @@ import pytest
 from guards.core.gate.conditions.node_tests import node_test_setup_remedies
 from guards.core.gate.conditions.workloads import baseline_waits, find_broken_workloads
 from guards.core.gate.replacements.baselines import build_comparison, waiver_remedies, with_baseline
-from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.workloads import BaselineReading, CrashingPod, WorkloadReadings, time_until_stuck
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Remedy, Risk, Step, inspection_remedy, new_run_remedy, safe_remedy
@@ -64,7 +64,7 @@ def test_broken_successor_is_reported_with_the_harmless_commands_and_the_revert(
     )
     broken = find_broken_workloads(poll)
     assert broken.keys() == {"x-2", "x-3"}
-    assert broken["x-2"].remedies == (*harmless, revert_commit_remedy(poll))
+    assert broken["x-2"].remedies == (*harmless, *revert_remedies(poll))
 
 
 def test_successor_that_works_hides_no_broken_one():

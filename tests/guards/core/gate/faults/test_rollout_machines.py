@@ -14,7 +14,7 @@ from guards.core.gate.replacements.rollout_machines import (
     is_behind_an_upgrade,
     is_from_this_rollout,
     is_released,
-    revert_commit_remedy,
+    revert_remedies,
     with_rollout_machines,
 )
 from guards.core.replacements import Cause
@@ -189,26 +189,44 @@ def test_machine_is_released_only_while_it_is_outdated():
         "the first commit": (baseline(new="w-3"), "old old new", False),
         "a machine of the rollout is outdated": (baseline(new="w-3"), OLD, True),
         "one was": (baseline(changed_pool_keys=("workers/w",)), NEW, True),
-        "one of another pool was": (baseline(changed_pool_keys=("workers/removed",)), NEW, False),
+        "one of another pool was": (baseline(changed_pool_keys=("workers/removed",)), OLD, False),
         "no rollout": (None, OLD, False),
     }),
 )  # fmt: skip
 def test_revert_is_advised_only_until_the_pool_has_a_further_commit(stored, w, has_further):
     poll = during(stored, w=w)
     assert has_further_commit(poll, pool_of(poll, "w")) is has_further
-    assert (revert_commit_remedy(poll) == REVERT_COMMIT_REMEDY) is not has_further
+    assert (revert_remedies(poll) == (REVERT_COMMIT_REMEDY,)) is not has_further
+
+
+@pytest.mark.parametrize(
+    ("stored", "facts", "is_advised"),
+    **cases({
+        "nothing is outdated or replaced": (BEGUN, {"w": NEW}, False),
+        "one machine was deleted by hand": (
+            baseline(new="w-3"), {"w": NEW, "records": [replaced_by("w-3", cause=Cause.UNPERMITTED)]}, False,
+        ),
+        "another pool is outdated": (BEGUN, {"w": NEW, "cp": OLD}, True),
+        "the rollout has replaced the last machine": (baseline(new="w-3"), {"w": NEW}, True),
+        "a pool without a gate was rolled out": (
+            baseline(new="w-1"), {"w": "new", "records": [replaced_by("w-1", cause=Cause.UNPERMITTED)]}, True,
+        ),
+    }),
+)  # fmt: skip
+def test_broken_workload_gets_the_advice_to_revert_only_after_a_commit(stored, facts, is_advised):
+    assert bool(revert_remedies(during(stored, **facts))) is is_advised
 
 
 def test_revert_is_still_advised_for_the_other_pools_that_the_rollout_has_changed():
     poll = during(baseline(new="w-3 x-3"), x="old old new")
-    revert, _, correct = revert_commit_remedy(poll).text.partition("; ")
+    revert, _, correct = revert_remedies(poll)[0].text.partition("; ")
     assert [pool.name for pool in poll.snapshot.pools if str(pool) in revert] == ["x"]
     assert [pool.name for pool in poll.snapshot.pools if str(pool) in correct] == ["w"]
 
 
 @pytest.mark.parametrize("new", ["", "w-3"])
 def test_advice_keeps_the_control_planes_kubernetes_version(new):
-    assert "v1.35" in revert_commit_remedy(during(baseline(new=new), w="old+v1.34 old old")).text
+    assert "v1.35" in revert_remedies(during(baseline(new=new), w="old+v1.34 old old"))[0].text
 
 
 def test_machines_that_are_recreated_from_the_old_template_are_old_in_each_pool():
@@ -223,12 +241,12 @@ def test_machine_that_is_recreated_from_the_rollouts_template_is_released():
 @pytest.mark.parametrize(("last", "is_advised"), [("old+v1.34", True), ("new", False)])
 def test_revert_of_the_version_is_advised_only_until_a_control_plane_machine_has_it(last, is_advised):
     poll = during(owing(released="w-1"), cp=f"old+v1.34 old+v1.34 {last}")
-    assert ("version to" in revert_commit_remedy(poll).text) is is_advised
+    assert ("version to" in revert_remedies(poll)[0].text) is is_advised
 
 
 def test_that_revert_names_the_newest_version_that_runs_and_the_pool_that_waits():
     poll = during(owing(released="w-1"), cp="old+v1.9 old+v1.34 old+v1.9")
-    assert says(revert_commit_remedy(poll).text, "v1.34.0", str(pool_of(poll, "w")))
+    assert says(revert_remedies(poll)[0].text, "v1.34.0", str(pool_of(poll, "w")))
 
 
 SKIPS_CHECK = {"skipped_preflight_checks": (STABLE_CONTROL_PLANE,)}

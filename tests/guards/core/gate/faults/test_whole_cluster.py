@@ -14,7 +14,7 @@ from guards.core.gate.conditions.whole_cluster import (
 )
 from guards.core.gate.machines.removals import Loss
 from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
-from guards.core.gate.replacements.rollout_machines import revert_commit_remedy
+from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.workloads import CrashingPod
@@ -116,7 +116,7 @@ def test_owed_workload_holds_with_its_remedies():
     assert (wait.rule, wait.reason, is_whole_cluster_wait(wait)) == ("workload", regression().text, True)
     assert wait.awaited_description
     inspect, revert, skip, _waive = wait.remedies
-    assert (inspect, revert) == (*regression().remedies, revert_commit_remedy(poll))
+    assert (inspect, revert) == (*regression().remedies, *revert_remedies(poll))
     assert (skip.command, skip.loss) == (commands.cli(poll, "gate skip", "--workloads"), Risk.SAFEGUARDS)
 
 
