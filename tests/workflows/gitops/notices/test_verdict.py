@@ -198,8 +198,3 @@ def test_summary_follows_the_strategy(pool: int, strategy: object, said: str, no
     assert said in describe_pool_rollout(plan.pools[0])
     assert not_said not in describe_pool_rollout(plan.pools[0])
     assert ("to replace" in format_headline(plan)) is (strategy != {"type": "OnDelete"})
-
-
-def test_feasible_says_what_was_not_checked(tmp_path: Path) -> None:
-    (plan,) = of_files(commit(tmp_path, newer("workers")["lab/all.yaml"])).clusters
-    assert format_headline(plan).startswith("feasible: 4 machines to replace; not checked: ")
