@@ -38,11 +38,11 @@ from workflows.verify.command import verify
 # A line with only \b keeps Click from rewrapping the paragraph after it.
 EXIT_CODES_HELP = """\b
 exit codes:
-  0   success                        69   API server unreachable
-  1   bug, or outcome unknown        75   interrupted; retry
-  2   invalid arguments or config    77   missing RBAC permission
-  3   refused, or a check failed     78   incompatible versions
-  4   no progress within a timeout   124  --timeout expired
+  0   success                               69   API server unreachable
+  1   stopped run, unknown outcome or bug   75   interrupted; retry
+  2   invalid arguments or config           77   missing RBAC permission
+  3   refused, or a check failed            78   incompatible versions
+  4   no progress within a timeout          124  --timeout expired
   130 Ctrl-C (the run continues)"""
 SCHEMA_EXAMPLES = """\b
 examples:

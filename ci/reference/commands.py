@@ -11,6 +11,7 @@ from typer.core import TyperCommand
 
 from guards.parameters import USER_PARAMETER_SPECS
 from guards.shared.messages.cli_hints import MODULE_COMMAND, PROGRAM
+from workflows.terminal.arguments import describe_flag
 from workflows.terminal.options import HIDDEN_PARAMETERS, WORD_PARAMETER
 from workflows.terminal.tasks import COMMANDS_BY_TASK
 
@@ -143,7 +144,7 @@ def _paragraph(text: str) -> str:
 
 
 def _row(parameter: Any) -> Row:
-    usage, _ = parameter.get_help_record(typer.Context(TyperCommand("")))
+    usage, _ = describe_flag(parameter, typer.Context(TyperCommand("")))
     if parameter.param_type_name == "argument":
         usage = parameter.metavar
     text, _, stated = (parameter.help or "").partition(" [default: ")

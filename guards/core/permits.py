@@ -144,7 +144,7 @@ class Gate:
     current_sets_expire_at: datetime | None = None
     """From this time on, `current_set_names` applies only while a permit is neither expired nor revoked."""
     held_pools: ScaleDownGatedPools = field(default_factory=ScaleDownGatedPools)
-    """The MachineDeployments in which `protect: strict` makes even a scale-down need a permit."""
+    """The MachineDeployments in which `protect: true` makes even a scale-down need a permit."""
     created_at: datetime | None = field(default=None, compare=False)
     raw_object: Mapping[str, Any] = field(default_factory=dict, compare=False, repr=False)
     """The RolloutPermit object as read, used as the base of a compare-and-swap. No decision depends on it."""

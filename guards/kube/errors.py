@@ -28,9 +28,7 @@ class KubeError(Exception):
         return super().__str__()
 
     def __str__(self) -> str:
-        if not self.remedies:
-            return self.cause
-        return sentences.format_with_remedies(self.cause, self.remedies)
+        return sentences.format_error(self.cause, self.remedies)
 
 
 class Unreachable(KubeError):

@@ -30,6 +30,7 @@ from guards.core.history import Ended, Event, FindingReported
 from guards.core.verdict import Finding, Result, shrink_findings
 from guards.exits import RETRIED_EXIT_CODES, Exit
 from guards.output import event_log
+from guards.output.ending import format_ending
 from guards.output.timeline import MAX_RETRIED_LOG_BYTES, MAX_RUN_LOG_BYTES, Timeline
 from guards.shared.argo import step_names
 from guards.shared.argo.stages import display_name
@@ -166,7 +167,7 @@ class Journal:
             self._store_event(event)
 
             self._write_files(result)
-            self._emit(now, line, event)
+            self._emit(now, line, event, result)
             return result
 
     def log_line(self, now: datetime, text: str | Finding, event: Event | None = None) -> None:
@@ -185,7 +186,7 @@ class Journal:
                 if event is not None:
                     self._store_event(event)
                 line = self._add_to_timelines(now, message)
-                self._emit(now, line, event)
+                self._emit(now, line, event, text)
 
     def replace_timeline(self, lines: Iterable[str]) -> None:
         """Set this step's Argo output parameter `timeline` to `lines`, the combined log of all the run's steps.
@@ -215,8 +216,10 @@ class Journal:
             self._full_history.events.add(event)
             self._short_history.events.add(event)
 
-    def _emit(self, now: datetime, line: str, event: Event | None) -> None:
-        """Print a log line. The `rehearse` simulation overrides this to keep each line with its event."""
+    def _emit(self, now: datetime, line: str, event: Event | None, source: str | Finding | Result) -> None:
+        """Print a log line, or several for a failure. The `rehearse` simulation overrides this to keep them."""
+        if isinstance(source, Result) and source.exit is not Exit.DONE:
+            line = "\n".join(format_ending(source))
         self._print(now, line)
 
     def _print(self, now: datetime, line: str) -> None:

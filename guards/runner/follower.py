@@ -39,6 +39,7 @@ from guards.kube.ports import Object
 from guards.runner.poller import MANAGEMENT_OUTAGE_LIMIT
 from guards.shared.argo.step_names import HOOKS_ENDED_STEP
 from guards.shared.durations import format_duration
+from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.text import printable
 
 POLL_SECONDS = 5.0  # a watch event ends the pause early
@@ -199,7 +200,8 @@ def _was_stopped_late(workflow: Object) -> bool:
 
 
 def unknown_outcome(reason: str) -> Result:
-    return Result(Exit.BUG, f"outcome not established: {reason}. Next: capi-rollout plan")
+    look = inspection_remedy("see what is left to do", "capi-rollout plan")
+    return Result.failed(Exit.BUG, Finding("", f"outcome not established: {reason}", remedies=(look,)))
 
 
 def _success_message(workflow: Object, report: Object) -> str:

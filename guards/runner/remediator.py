@@ -36,6 +36,7 @@ from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.rollout.advance import build_poll
 from guards.core.run_state import RunState, record_action_as_progress
 from guards.core.verdict import Finding, Verdict
+from guards.core.wording.commands import store_talosconfig_remedy
 from guards.exits import Exit
 from guards.kube.access import MACHINE, WORKFLOW
 from guards.kube.argo.shutdowns import not_rolling_reason
@@ -126,7 +127,9 @@ class Remediator:
         self._blocking_findings = ()
         no_answers = TalosAnswers(poll.now, {}, {})
         poll = replace(poll, run_state=record_unreachable_machines(poll.run_state, no_answers, (), poll.now))
-        finding = Finding("credential", f"remediation is disabled: {why}")
+        finding = Finding(
+            "credential", f"remediation is disabled: {why}", remedies=(store_talosconfig_remedy(poll.parameters),)
+        )
         if verdict.exit is not None:
             return poll, verdict.with_findings(finding)
         self._update_pending_action(poll, no_answers)

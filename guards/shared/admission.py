@@ -3,7 +3,7 @@
 A run sends a dry-run write to the RolloutPermit, and an active policy always rejects it. The message tells the run
 that the policy is in effect, and which features the installed release of it has.
 
-Under `protect: strict`, scaling down a MachineDeployment needs a permit. Those settings are stored in the
+Under `protect: true`, scaling down a MachineDeployment needs a permit. Those settings are stored in the
 RolloutPermit's metadata, where both the policy and the runs can read them.
 """
 

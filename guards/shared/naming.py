@@ -38,6 +38,9 @@ A controller with an `instanceID` handles only objects whose label has that valu
 objects without the label.
 """
 
+TALOS_SECRET = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
+"""The default of `remediation.talosSecret`."""
+
 TALOS_FOLDER = "/var/run/capi-rollout/talos"
 """The folder with the Talos credentials for remediation: one file per cluster, named by `talosconfig_key`."""
 

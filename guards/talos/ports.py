@@ -25,10 +25,6 @@ class BadCredential(TalosError):
 
     exit = Exit.REFUSED
 
-    def __init__(self, problem: str, next_command: str | None = None) -> None:
-        super().__init__(f"{problem}. Next: {next_command}" if next_command else problem)
-        self.problem = problem
-
 
 class NotConnected(TalosError):
     """The machine was unreachable, or is no longer the expected one. No reboot request was sent."""

@@ -38,14 +38,14 @@ def load_talosconfig(path: Path, now: datetime) -> TalosLogin:
     try:
         content = path.read_bytes()
     except FileNotFoundError as error:
-        raise NoCredential(f"{path}: no such file, expected a talosconfig. Next: {_renewal_advice(path)}") from error
+        raise NoCredential(f"the Talos Secret has no key {path.name}") from error
     except OSError as error:
         raise _credential_error(path, f"not readable ({error.strerror})", "a talosconfig") from error
     return validate_talosconfig(path, content, now)
 
 
 def validate_talosconfig(path: Path, content: bytes, now: datetime) -> TalosLogin:
-    """Validate the content of a talosconfig. `path` is used only in messages. Raises BadCredential."""
+    """Validate the content of a talosconfig. `path` only gives messages the name of the key. Raises BadCredential."""
     context = _parse_current_context(path, content)
     ca = _decode_pem(path, context, "ca")
     crt = _decode_pem(path, context, "crt")
@@ -60,14 +60,7 @@ def client_certificate(content: bytes) -> bytes:
 
 
 def _credential_error(path: Path, problem: str, expected: str) -> BadCredential:
-    return BadCredential(f"{path}: {problem}, expected {expected}", _renewal_advice(path))
-
-
-def _renewal_advice(path: Path) -> str:
-    return (
-        f"talosctl config new --roles=os:operator --crt-ttl=720h {path.name}; then put this file "
-        f"under the key {path.name} into the Secret that is mounted at {path.parent}"
-    )
+    return BadCredential(f"key {path.name} of the Talos Secret: {problem}, expected {expected}")
 
 
 def _parse_current_context(path: Path, text: bytes) -> Mapping[str, object]:
@@ -128,8 +121,8 @@ def _validate_certificate(path: Path, crt: bytes, now: datetime) -> Credential:
 def _build_tls_context(path: Path, ca: bytes, crt: bytes, key: bytes) -> ssl.SSLContext:
     """Build the TLS context for mutual authentication. Raise BadCredential if OpenSSL rejects the CA or the key."""
     if ssl.OPENSSL_VERSION_INFO < _FIRST_OPENSSL_WITH_ML_DSA and parse_pem(crt).has_ml_dsa_key:
-        advice = "build the step image on a base that has OpenSSL 3.5 or newer"
-        raise BadCredential(f"{path}: its key is of the type ML-DSA, which {ssl.OPENSSL_VERSION} cannot use", advice)
+        problem = f"its key is of the type ML-DSA, which {ssl.OPENSSL_VERSION} cannot use"
+        raise _credential_error(path, problem, expected="a step image whose base has OpenSSL 3.5 or newer")
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3  # Talos supports no older version

@@ -18,6 +18,7 @@ from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.shared.argo.trials import DRILL_STEP, ROWS_OUTPUT, VERDICT_TEMPLATE
 from guards.shared.durations import format_duration
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.naming import DRILL_TEMPLATE, drill_metadata, instance_labels
 from workflows.drills.gate import gate_rows
 from workflows.submission.backend import ArgoBackend
@@ -63,7 +64,9 @@ def _submit_and_await(
         backend.wait(POLL_INTERVAL_SECONDS)
 
     command = f"argo get -n {target.namespace} {name}"
-    raise CommandError(Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}. Next: {command}")
+    raise CommandError(
+        Exit.CLI_TIMEOUT, f"the drill has no result after {format_duration(timeout)}", command_remedy(command)
+    )
 
 
 def _build_drill_workflow(target: Target) -> Object:

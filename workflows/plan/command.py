@@ -15,6 +15,7 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS, Scope
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.messages.text import printable
 from workflows.live.reader import create_reader
 from workflows.terminal.console import (
@@ -110,7 +111,7 @@ def plan(  # noqa: PLR0913
 
 
 def _needs_git_error(flag: str, example: str) -> CommandError:
-    return CommandError(Exit.USAGE, f"{flag} needs --git. Next: capi-rollout plan --git HEAD {example}")
+    return CommandError(Exit.USAGE, f"{flag} needs --git", command_remedy(f"capi-rollout plan --git HEAD {example}"))
 
 
 def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> RangeAnalysis:
@@ -124,15 +125,15 @@ def _read_range(commits: str, helm: str | None, unrelated: tuple[str, ...]) -> R
         with limit_resources(VERIFY_TIMEOUT_SECONDS):
             return analyze_git_range(".", commits, helm, unrelated)
     except YamlLimitExceeded as error:
-        text = f"--git {commits}: more than {error}, nothing was compared. Next: capi-rollout verify ."
-        raise CommandError(Exit.USAGE, text) from error
+        text = f"--git {commits}: more than {error}, nothing was compared"
+        raise CommandError(Exit.USAGE, text, command_remedy("capi-rollout verify .")) from error
     except CommitUnavailable as error:
         next_command = error.fetch_command or "git log --oneline"
-        raise CommandError(Exit.USAGE, f"--git {commits}: {error}. Next: {next_command}") from error
+        raise CommandError(Exit.USAGE, f"--git {commits}: {error}", command_remedy(next_command)) from error
     except NoPoolsError as error:
         raise CommandError(Exit.USAGE, f"{error}. Next: cd to the root of your GitOps repository") from error
     except (BadSettings, Malformed) as error:
-        raise CommandError(Exit.REFUSED, f"{error}. Next: capi-rollout verify .") from error
+        raise CommandError(Exit.REFUSED, str(error), command_remedy("capi-rollout verify .")) from error
 
 
 def _preview_cluster(which: ClusterOptions, analysis: RangeAnalysis | None) -> tuple[RunPreview, tuple[Finding, ...]]:

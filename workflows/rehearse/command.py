@@ -23,6 +23,7 @@ import typer
 
 from guards.exits import Exit
 from guards.parameters import REPAIR_PARAMETERS
+from guards.shared.messages.remedies import command_remedy
 from workflows.rehearse.choices import fault_names, print_scenarios, scenario_names
 from workflows.terminal.arguments import StrictCommand
 from workflows.terminal.console import OutputFormat, handle_command_errors, print_message, print_warnings
@@ -206,4 +207,4 @@ def _usage_errors(*, is_own_cluster: bool) -> Iterator[None]:
     except ValueError as error:
         list_command = "capi-rollout rehearse --help" if is_own_cluster else "capi-rollout rehearse"
         problem = str(error).rstrip("?")  # it may end with "did you mean ...?"
-        raise CommandError(Exit.USAGE, f"{problem}. Next: {list_command}") from error
+        raise CommandError(Exit.USAGE, problem, command_remedy(list_command)) from error

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from textwrap import wrap
 
+from guards.output.ending import format_ending
 from guards.parameters import Scope
 from workflows.rehearse.play import PreparedRun, perform
 from workflows.rehearse.rehearsal import READY, WHOLE_CLUSTER, Frame, FrameRecorder, Rehearsal, peak_unavailable
@@ -88,7 +89,7 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     for mode, side in zip(("Without", "With"), sides, strict=True):
         if side.rehearsal.exit:
             yield ""
-            text = f"{mode} the gate, the run failed: {side.rehearsal.reason}"
+            text, *_advice = format_ending(side.rehearsal.result, f"{mode} the gate, the run failed")
             yield from wrap(text, MAX_WIDTH, subsequent_indent="  ")
     yield ""
     yield f"Full log: {enforce.rehearsal.invocation.command(enforce.rehearsal.seed)} --log"

@@ -64,6 +64,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         exit=int(result.exit),
         decision=workflow.decision,
         sentence=result.sentence,
+        result=result,
         reason=result.reason,
         commands=result.commands,
         simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),

@@ -16,12 +16,11 @@ from guards.checks.monitor import CheckMonitor
 from guards.checks.outcome import CheckOutcome, CheckState
 from guards.core.history import Event
 from guards.core.readings import CHECK_INTERVAL
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Result
 from guards.kube.ports import Object
-from guards.output.journal import LINE_LIMIT, Journal
+from guards.output.journal import Journal
 from guards.parameters import Parameters
 from guards.shared.check_specs import Check
-from guards.shared.messages.text import printable
 from guards.simulator.simulation import Simulation
 from guards.workloads.monitor import WorkloadMonitor
 from workflows.rehearse.rehearsal import Line
@@ -53,9 +52,9 @@ class TranscriptJournal(Journal):
         """The findings that the step reported most recently. They explain why a run is held."""
         return [line for line in self._previous_lines if isinstance(line, Finding)]
 
-    def _emit(self, now: datetime, text: str, event: Event | None) -> None:
+    def _emit(self, now: datetime, text: str, event: Event | None, source: str | Finding | Result) -> None:
         elapsed = int((now - self.run_started_at).total_seconds())
-        line = Line(at=now, elapsed=elapsed, step=self.step_name, text=printable(text, LINE_LIMIT), event=event)
+        line = Line(at=now, elapsed=elapsed, step=self.step_name, text=text, event=event, source=source)
         self.lines.append(line)
 
 

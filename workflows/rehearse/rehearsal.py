@@ -11,10 +11,11 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import NamedTuple
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, SkipValidation
 from pydantic.alias_generators import to_camel
 
 from guards.core.history import Event, ReplacementChanged
+from guards.core.verdict import Finding, Result
 from guards.simulator.conditions import WAITING_FOR_HOOK
 from guards.simulator.records import MachineRecord
 from guards.simulator.simulation import Simulation
@@ -41,6 +42,8 @@ class Line(_Model):
     text: str
     event: Event | None = Field(default=None, exclude=True)
     """The structured event that the workflow step recorded together with this log line, if any."""
+    source: SkipValidation[str | Finding | Result] = Field(default="", exclude=True)
+    """What the step has logged, before it was made one line."""
 
 
 class Worst(_Model):
@@ -126,6 +129,7 @@ class Rehearsal(_Model):
     worst: dict[str, Worst]
     copies: Copies | None = None
     lines: list[Line]
+    result: SkipValidation[Result] = Field(exclude=True)
     invocation: Invocation = Field(exclude=True)
     frames: tuple[Frame, ...] = Field(exclude=True)
     """The state of all servers at each change, for the table and chart views."""

@@ -4,13 +4,18 @@ The default view has one row per machine, followed by the run's result. The log 
 """
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from textwrap import wrap
 from threading import Event
 from typing import TYPE_CHECKING, NamedTuple
 
 from guards.core.history import Ended, FindingReported
+from guards.core.verdict import Finding, Result
+from guards.output.ending import format_ending
+from guards.shared.messages.layout import advice_lines, is_command_line
+from guards.shared.messages.remedies import sort_by_risk
+from guards.shared.messages.sentences import format_with_rule
 from workflows.rehearse.rehearsal import READY, REMOVED, Frame, Line, Rehearsal, ServerSlot, peak_unavailable
 from workflows.terminal import program
 
@@ -72,7 +77,14 @@ def format_timeline(rehearsal: Rehearsal) -> str:
 
 
 def format_log(lines: list[Line]) -> str:
-    return "".join(f"{_elapsed_time(line)}  {line.step:<{_STEP_WIDTH}}  {line.text}\n" for line in lines)
+    return "".join(f"{_elapsed_time(line)}  {line.step:<{_STEP_WIDTH}}  {_log_text(line)}\n" for line in lines)
+
+
+def _log_text(line: Line) -> str:
+    """Return the text as the step prints it."""
+    if isinstance(line.source, Result) and line.source.exit:
+        return "\n".join(format_ending(line.source))
+    return line.text
 
 
 def _elapsed_time(line: Line) -> str:
@@ -106,7 +118,7 @@ def _print_log(rehearsal: Rehearsal, console: Console | None) -> None:
     for line in rehearsal.lines:
         step_column = line.step.ljust(_STEP_WIDTH)
         row = Text.assemble(
-            (_elapsed_time(line), "dim"), "  ", (step_column, "cyan"), "  ", (line.text, _line_style(line))
+            (_elapsed_time(line), "dim"), "  ", (step_column, "cyan"), "  ", (_log_text(line), _line_style(line))
         )
         console.print(row, soft_wrap=True)
     console.print(Text(_format_footer(rehearsal).rstrip(), style="bold"), soft_wrap=True)
@@ -238,16 +250,19 @@ def _build_row(slot: ServerSlot, now: float, *, shorten_successor: bool) -> Summ
 def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     """Yield the lines below the table: the reported rules, the result, the peaks, and how to see the full log."""
     yield _BLANK_LINE
-    for log_line in _first_line_per_rule(rehearsal):
-        yield from _wrap(log_line, "yellow", width, indent=_LOG_LINE_INDENT)
+    for line, finding in _first_finding_per_rule(rehearsal):
+        text = f"  {_format_hours_minutes(line.elapsed)}  {format_with_rule(finding)}"
+        yield from _wrap(text, "yellow", width, indent=_LOG_LINE_INDENT)
+        yield from _advice_lines(filter(None, advice_lines(sort_by_risk(finding.remedies))), width)
 
-    mark, style = ("✔", "bold green") if rehearsal.exit == 0 else ("✖", "bold red")
-    duration = format_seconds(rehearsal.simulated_seconds)
-    yield from _wrap(f"{mark} exit code {rehearsal.exit} after {duration}: {rehearsal.reason}", style, width)
-    if rehearsal.commands:
-        yield "  A real run would print these commands to pause the rollout:", _NO_STYLE
-        for command in rehearsal.commands:
-            yield f"    {command}", "cyan"
+    outcome = f"exit code {rehearsal.exit} after {format_seconds(rehearsal.simulated_seconds)}"
+    if rehearsal.exit == 0:
+        yield from _wrap(f"✔ {outcome}: {rehearsal.reason}", "bold green", width)
+    else:
+        headline, *advice = format_ending(rehearsal.result, f"✖ {outcome}")
+        yield from _wrap(headline, "bold red", width)
+        yield from _advice_lines(advice, width)
+        yield _BLANK_LINE
 
     yield from _wrap(f"  Most machines down at once: {_describe_peaks(rehearsal)}", "bold", width)
     if rehearsal.copies:
@@ -261,8 +276,18 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield f"  Full log: {rehearsal.invocation.command(rehearsal.seed)} --log", "dim"
 
 
-def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
-    rules_seen = set(_ROUTINE_RULES if rehearsal.enforce else ())
+def _advice_lines(lines: Iterable[str], width: int) -> Iterator[StyledLine]:
+    for line in lines:
+        if is_command_line(line):
+            yield line, "cyan"
+        else:
+            yield from _wrap(line, _NO_STYLE, width, indent=len("  - ")) if line else [_BLANK_LINE]
+
+
+def _first_finding_per_rule(rehearsal: Rehearsal) -> Iterator[tuple[Line, Finding]]:
+    """Yield the first finding of each rule that is neither routine nor among the causes of the result."""
+    rules_seen = {cause.rule for cause in rehearsal.result.causes}
+    rules_seen.update(_ROUTINE_RULES if rehearsal.enforce else ())
     if timedelta(0) < rehearsal.sync_period <= _ROUTINE_BACK_OFF:
         rules_seen.add("back-off")
     if rehearsal.exit != 0:
@@ -270,7 +295,7 @@ def _first_line_per_rule(rehearsal: Rehearsal) -> Iterator[str]:
     for line in rehearsal.lines:
         if isinstance(line.event, FindingReported) and line.event.rule not in rules_seen:
             rules_seen.add(line.event.rule)
-            yield f"  {_format_hours_minutes(line.elapsed)}  {line.text.strip()}"
+            yield line, line.source if isinstance(line.source, Finding) else Finding("", line.text.strip())
 
 
 def _describe_peaks(rehearsal: Rehearsal) -> str:

@@ -5,12 +5,10 @@ from typing import Annotated
 
 import typer
 
-from guards.exits import Exit
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.console import OutputFormat, handle_command_errors, print_output
 from workflows.terminal.layout import terminal_width
 from workflows.terminal.options import ClusterOptions, parameter_flags
-from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
 
 EXAMPLES = """\b
@@ -50,17 +48,14 @@ def report(
     """
     from workflows.live.hook_log import read_hook_log
     from workflows.live.run import parse_run
-    from workflows.report.compose import NoFinishedRun, build_report, fetch_finished_run
+    from workflows.report.compose import build_report, fetch_finished_run
     from workflows.report.markdown import render_markdown
     from workflows.report.page import render_page
     from workflows.report.text import render_text
 
     target = which.resolve_target()
     with which.connect() as client:
-        try:
-            run_data = fetch_finished_run(create_reader(client, target), run or "")
-        except NoFinishedRun as error:
-            raise CommandError(Exit.REFUSED, str(error)) from error
+        run_data = fetch_finished_run(create_reader(client, target), run or "")
 
         # A hook's log can hold secrets, and Markdown and HTML are made to be passed on.
         log = None

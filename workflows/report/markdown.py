@@ -35,6 +35,8 @@ def _blocks(report: Report, *, everything: bool) -> Iterator[list[str]]:
         yield [_escape(advice.message)]
         if advice.commands:
             yield ["```sh", *advice.commands, "```"]
+    if details := summary.list_details(report):
+        yield [_escape(f"Details: {'; '.join(details)}")]
 
     slots = summary.select_slots(report, everything=everything)
     if slots:

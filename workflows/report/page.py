@@ -75,6 +75,8 @@ def _header_section(report: Report, *, everything: bool) -> Iterator[str]:
         yield f'<p class="advice">{escape(advice.message)}</p>'
         if advice.commands:
             yield _render_commands(advice.commands)
+    if details := summary.list_details(report):
+        yield f"<p>Details: {escape('; '.join(details))}</p>"
 
     figures = [f"<div><dt>{escape(name)}</dt><dd>{escape(value)}</dd></div>" for name, value in _key_figures(report)]
     yield f'<dl class="facts">{"".join(figures)}</dl>'

@@ -1,7 +1,7 @@
 """What a Report shows, and in which words. The text, Markdown and HTML forms only lay it out.
 
 A report has these parts: the outcome (exit code and duration), the verdict (the run's final message), a failed hook's
-log, advice, a table of machines, the waits that cost time, and notices.
+log, advice, the details of a failure, a table of machines, the waits that cost time, and notices.
 
 The parameter `everything` is the flag `--all`, which includes what a report omits by default.
 
@@ -24,6 +24,7 @@ from guards.shared.argo.hooks import Phase
 from guards.shared.durations import format_duration
 from guards.shared.messages import sentences
 from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.layout import describe_causes
 from guards.shared.messages.remedies import Risk
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable, split_clauses
@@ -90,18 +91,24 @@ def format_outcome(report: Report) -> str:
 
 
 def format_verdict(report: Report) -> str:
-    """Return the run's final status message without its advice."""
+    """Return the message of a success, or the first cause of a failure in a short line."""
     if not report.causes:
         return printable(report.run.reason, MAX_MESSAGE_CHARS)
-    causes = "; ".join(printable(sentences.format_with_rule(cause), MAX_MESSAGE_CHARS) for cause in report.causes)
-    return f"{report.label}: {causes}" if report.label else causes
+    headline = printable(describe_causes(report.causes)[0], MAX_MESSAGE_CHARS)
+    return f"{report.label}: {headline}" if report.label else headline
+
+
+def list_details(report: Report) -> list[str]:
+    """Return what the verdict leaves out of the causes of a failure."""
+    details = describe_causes(report.causes)[1] if report.causes else []
+    return [printable(detail, MAX_MESSAGE_CHARS) for detail in details]
 
 
 def hook_log_lines(report: Report) -> list[str]:
     """Return a heading and the end of the failed hook's log, unless the verdict quotes it, as with `logInMessage`."""
     hook_log = report.hook_log
     if hook_log and hook_log.lines:
-        verdict = format_verdict(report)
+        verdict = "; ".join(cause.text for cause in report.causes) or report.run.reason
         last_lines = hook_log.lines[-2:]  # the verdict may quote fewer lines than were read
         if all(line.strip() in verdict for line in last_lines):
             return []

@@ -95,6 +95,8 @@ def _advice_lines(report: Report, width: int, *, everything: bool) -> Iterator[s
         yield from _wrap(advice.message, width)
         for command in advice.commands:
             yield f"    {command}"
+    if details := summary.list_details(report):
+        yield from _wrap(f"Details: {'; '.join(details)}", width)
 
 
 def _table_lines(rows: list[tuple[str, ...]], width: int) -> list[str]:

@@ -55,11 +55,11 @@ class SiteKeys(ConfigSection):
     """Conditions that must hold before a machine is replaced. See docs/checks.md#preconditions."""
     hosts: Hosts = Hosts()
     """Bare-metal hosts without a BMC."""
-    protect: Protect = "strict"
+    protect: Protect = True
     """Reject the deletion of a Cluster, of its Namespace or of a pool that has machines, and a scale-down that exceeds
     the unavailability budget. Hold the scale-down of a pool with a soak, a check, a hook per machine or `localVolumes`
-    until a run permits it. Reject a new `NoExecute` taint for the existing Nodes of a pool. `false` turns all that off.
-    See docs/gitops.md.
+    until a run permits it. Reject a new `NoExecute` taint for the existing Nodes of a pool. `false` turns all that off,
+    and `strict` is read as `true`. See docs/gitops.md.
     """
     cluster_api_user: Annotated[str, Field(pattern=USER_NAME)] | None = None
     """The Kubernetes user name of Cluster API's core controller, by which the gate and `protect` recognize it.

@@ -28,8 +28,8 @@ def _without(mapping: object, keys: tuple[str, ...]) -> object:
 
 
 def migrate_protect(value: object) -> object:
-    """Read `protect: true`, once a weaker level, as `strict`."""
-    return "strict" if value is True else value
+    """Read `protect: strict`, once the stronger of two levels, as `true`."""
+    return True if value == "strict" else value
 
 
 def describe_migrations(config: Mapping[str, object]) -> Iterator[str]:

@@ -1,6 +1,6 @@
-"""Derive from the config file which scale-downs `protect: strict` holds, and how large one may be.
+"""Derive from the config file which scale-downs `protect: true` holds, and how large one may be.
 
-A scale-down normally removes workers without a permit, and so bypasses their checks and hooks. With `protect: strict`,
+A scale-down normally removes workers without a permit, and so bypasses their checks and hooks. With `protect: true`,
 the gate also holds the scale-down of each pool that has such a safeguard. `export` stores the results of this module in
 the RolloutPermit's metadata, where the admission policies read them.
 """
@@ -18,7 +18,7 @@ _EVERY_POOL = ""  # the pool key of a soak time, a check or a hook that applies 
 
 
 def held_pools(site: Site, cluster: Cluster) -> ScaleDownGatedPools:
-    """Return a strict cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
+    """Return a protected cluster's worker pools with a soak time, a check, a hook per machine or `localVolumes`."""
     if not site.protects(cluster):
         return ScaleDownGatedPools()
 

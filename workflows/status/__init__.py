@@ -2,8 +2,7 @@
 
 Start with `command`. They all read the cluster through `workflows.live`, which also has the notices and the screen.
 
-- `watch`: `watching` is the entry point, `show` has the loop, `progress_log` the output without a terminal, and
-  `ending` the summary of a failed run.
+- `watch`: `watching` is the entry point, `show` has the loop, and `progress_log` the output without a terminal.
 - `explain`: `explain` chooses the advice, `rollout_state` describes the rollout, and `advice_text` lays both out.
 - `status --all`: `fleet`.
 """

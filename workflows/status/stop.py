@@ -29,6 +29,7 @@ from guards.kube.lease.lock import UnreadableLease
 from guards.kube.lease.requests import mark_request_record, update_request_record
 from guards.kube.ports import Clock, ManagementCluster, Object
 from guards.parameters import CONTRACT, Scope
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
 from workflows.live.edit import update_with_retry
@@ -78,7 +79,7 @@ def wait_until_stop_is_past(clock: Clock) -> None:
 def nothing_stopped_error(situation: Situation) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
     message = f"{cluster_name} has no active run to end, and this command has recorded no stop"
-    return CommandError(Exit.REFUSED, f"{message}. Next: {cli_command('status', situation)}")
+    return CommandError(Exit.REFUSED, message, command_remedy(cli_command("status", situation)))
 
 
 def _record_stop(cluster: ManagementCluster, clock: Clock, situation: Situation) -> tuple[bool, list[str]]:
@@ -286,8 +287,8 @@ def _refusal_error(situation: Situation, reason: str) -> CommandError:
     cluster_name = situation.poll.snapshot.cluster.name
     can_stop_now = situation.active_run and not situation.active_run.shutdown_strategy
     command = cli_command("stop" if can_stop_now else "explain", situation)
-    message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed. Next: {command}"
-    return CommandError(Exit.REFUSED, message)
+    message = f"{cluster_name} cannot stop after a machine: {reason}. Nothing was changed"
+    return CommandError(Exit.REFUSED, message, command_remedy(command))
 
 
 def _start_finishing_run(cluster: ManagementCluster, situation: Situation) -> str:

@@ -64,20 +64,20 @@ def watch_run(  # noqa: PLR0913 - the options of two commands
 def _failure_lines(client: LogSource, result: Result, situation: Situation) -> list[str]:
     """Return the summary of a run that was stopped or has failed, and no lines for any other result."""
     from guards.core.undone import with_unfinished_steps
-    from workflows.live.hook_log import read_hook_log
+    from guards.output.ending import format_ending
+    from workflows.live.hook_log import format_hook_log, read_hook_log
     from workflows.live.next_run import cli_command
     from workflows.live.notices.stopped import list_unfinished_steps, remedies_after_stop
-    from workflows.status.ending import format_run_failure
 
     explain_command = cli_command("explain", situation)
     if result.is_stop:
         unfinished_steps = list_unfinished_steps(situation)
         stop_result = with_unfinished_steps(result, unfinished_steps, remedies_after_stop(situation))
-        return format_run_failure(stop_result, log=None, explain_command=explain_command)
+        return format_ending(stop_result, explain_command=explain_command)
 
     # The result can also come from the CLI itself, for example after --timeout.
     is_from_the_run = situation.run is not None and result is situation.run.result
     if result.exit is Exit.DONE or not is_from_the_run:
         return []
     log = read_hook_log(client, situation.run_namespace, situation.run)
-    return format_run_failure(result, log, explain_command)
+    return format_ending(result, quoted=format_hook_log(log), explain_command=explain_command)

@@ -23,10 +23,10 @@ from guards.shared.naming import SEQUENCE_STARTED_AT
 from guards.shared.runs import RunKind
 from workflows.live.reader import create_reader
 from workflows.status.watching import watch_run
+from workflows.terminal.arguments import SCRIPT_FLAGS
 from workflows.terminal.confirm import confirm
 from workflows.terminal.console import (
     OutputFormat,
-    OutputOption,
     create_console,
     detach_on_interrupt,
     exit_with_run_result,
@@ -99,8 +99,16 @@ class DryRun(StrEnum):
 @parameter_flags()
 def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     options: ClusterOptions,
+    watch: Annotated[
+        bool, typer.Option("--watch", help="Print the rollout's progress, and exit with the run's exit code.")
+    ] = False,
     every: Annotated[
-        bool, typer.Option("--all", help="Roll out every cluster of the config file in turn; stop at a failure.")
+        bool,
+        typer.Option(
+            "--all",
+            help="Roll out every cluster of the config file in turn; stop at a failure.",
+            rich_help_panel=SCRIPT_FLAGS,
+        ),
     ] = False,
     data_exists_elsewhere: Annotated[
         bool,
@@ -112,13 +120,22 @@ def submit(  # noqa: PLR0913 - Typer needs one parameter for each flag
     yes: Annotated[
         bool, typer.Option("--yes", "-y", help="With --replace: do not ask. Required without a terminal.")
     ] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Like --wait, and print the rollout's progress.")] = False,
-    wait: Annotated[bool, typer.Option("--wait", help="Wait for the run and exit with its exit code.")] = False,
-    timeout: Annotated[str | None, typer.Option(metavar="DURATION", help="Maximum wait per run, such as 3h.")] = None,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait for the run and exit with its exit code.", rich_help_panel=SCRIPT_FLAGS)
+    ] = False,
+    timeout: Annotated[
+        str | None,
+        typer.Option(metavar="DURATION", help="Maximum wait per run, such as 3h.", rich_help_panel=SCRIPT_FLAGS),
+    ] = None,
     dry_run: Annotated[
-        DryRun, typer.Option("--dry-run", help="client: only build the Workflow. server: also validate it.")
+        DryRun,
+        typer.Option(
+            "--dry-run", help="client: only build the Workflow. server: also validate it.", rich_help_panel=SCRIPT_FLAGS
+        ),
     ] = DryRun.NONE,
-    output: OutputOption = OutputFormat.TABLE,
+    output: Annotated[
+        OutputFormat, typer.Option("-o", "--output", help="Output format.", rich_help_panel=SCRIPT_FLAGS)
+    ] = OutputFormat.TABLE,
 ) -> None:
     """Start a run. It queues behind other runs for the same cluster.
 

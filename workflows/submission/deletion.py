@@ -24,9 +24,11 @@ from guards.kube.ports import Object
 from guards.runner.follower import UnfinishedResult, WorkflowFollower
 from guards.shared.durations import format_duration
 from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.layout import lay_out_error
+from guards.shared.messages.remedies import Remedy, command_remedy
 from guards.shared.naming import ATTENDED_UNTIL
 from workflows.live.run import parse_run
-from workflows.terminal.problem import CommandError, Unconfirmed
+from workflows.terminal.problem import CommandError, RunRefused, Unconfirmed
 from workflows.terminal.target import Target
 
 POLL_SECONDS = 3.0
@@ -71,10 +73,15 @@ class Deletion:
         try:
             self._wait_and_delete(timeout)
         except KeyboardInterrupt:
-            self.tell(self._unknown_outcome() if self._may_be_deleted else f"{self._not_deleted}, and the run ends")
+            if self._may_be_deleted:
+                self.tell("\n".join(lay_out_error(self._unknown_outcome(), [self._check_remedy()])))
+            else:
+                self.tell(f"{self._not_deleted}, and the run ends")
             raise
         except KubeError as error:
-            raise CommandError(error.exit, f"{self._not_deleted}, and the run ends: {error}") from error
+            raise CommandError(
+                error.exit, f"{self._not_deleted}, and the run ends: {error.cause}", *error.remedies
+            ) from error
         finally:
             if not self._may_be_deleted:
                 with suppress(KubeError):  # the attendance also ends by itself
@@ -103,7 +110,7 @@ class Deletion:
     def _ending_error(self, result: Result) -> CommandError:
         if isinstance(result, UnfinishedResult):
             return CommandError(result.exit, f"{self._not_deleted}, and the run ends: the API server is unreachable")
-        return CommandError(result.exit or Exit.REFUSED, f"{self._not_deleted}: {result.sentence}")
+        return RunRefused(result, self._not_deleted)
 
     def _renew_attendance(self) -> None:
         now = self.client.now()
@@ -142,8 +149,10 @@ class Deletion:
         except NotFound:
             return None
         if metadata["uid"] != self.machine.uid and not self._may_be_deleted:
-            cause = "it has got a new UID, so it may be another machine. Next: capi-rollout status"
-            raise CommandError(Exit.REFUSED, f"{self._not_deleted}, and the run ends: {cause}")
+            cause = "it has got a new UID, so it may be another machine"
+            raise CommandError(
+                Exit.REFUSED, f"{self._not_deleted}, and the run ends: {cause}", command_remedy("capi-rollout status")
+            )
         is_staying = metadata["uid"] == self.machine.uid and not metadata.get("deletionTimestamp")
         return str(metadata["resourceVersion"]) if is_staying else None
 
@@ -154,7 +163,7 @@ class Deletion:
             self.client.delete(MACHINE, namespace, machine.name, machine.uid, resource_version)
         except Unreachable as error:
             if not self._is_seen_to_go():
-                raise Unconfirmed(error.exit, f"{error}. {self._unknown_outcome()}") from error
+                raise Unconfirmed(error.exit, f"{error}. {self._unknown_outcome()}", self._check_remedy()) from error
         except KubeError as error:
             self._may_be_deleted = False
             if isinstance(error, Conflict | NotFound):  # it has changed since it was read
@@ -170,10 +179,14 @@ class Deletion:
             return False
 
     def _unknown_outcome(self) -> str:
-        check = f"kubectl -n {self.target.parameters.cluster_namespace} get {MACHINES} {self.machine.name}"
         return (
             f"Machine {self.machine.name} may have been deleted. If so, the run supervises its replacement, and "
-            f"otherwise it ends. Next: {check}"
+            "otherwise it ends"
+        )
+
+    def _check_remedy(self) -> Remedy:
+        return command_remedy(
+            f"kubectl -n {self.target.parameters.cluster_namespace} get {MACHINES} {self.machine.name}"
         )
 
     def _tell_progress(self, gate: Gate) -> None:

@@ -91,7 +91,10 @@ def overall_result(cluster_runs: Sequence[ClusterRun]) -> Result:
     remaining_count = len(cluster_runs) - done_count - 1
     cluster = unsuccessful.qualified_cluster_name
     counts = f"{done_count} done, {remaining_count} not started, {cluster} {unsuccessful.state_label}"
-    return Result(result.exit, f"{counts}: {result.sentence}", commands=result.commands)
+    label = f"{counts}: {result.label}" if result.label else counts
+    return Result(
+        result.exit, f"{counts}: {result.sentence}", commands=result.commands, causes=result.findings, label=label
+    )
 
 
 def format_results(cluster_runs: Sequence[ClusterRun], width: int) -> list[str]:

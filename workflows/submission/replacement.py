@@ -37,7 +37,7 @@ from workflows.live.mode import detect_mode
 from workflows.submission.backend import ArgoBackend
 from workflows.submission.deletion import Deletion
 from workflows.submission.workflow import build_submission
-from workflows.terminal.problem import CommandError
+from workflows.terminal.problem import CommandError, RunRefused
 from workflows.terminal.target import Target
 
 _WORD = "You declare that its data exists elsewhere. Otherwise that data is lost."
@@ -67,7 +67,7 @@ def propose(client: Client, target: Target) -> Proposal:
     missing = _missing_rights_to_delete(client, target)
     poll = _read_first_poll(client, target, can_delete=not missing)
     if refusals := heed_lost_quorum(poll, replace_refusals(poll)):
-        raise CommandError(Exit.REFUSED, Result.failed(Exit.REFUSED, *refusals).sentence)
+        raise RunRefused(Result.failed(Exit.REFUSED, *refusals))
 
     means = choose_means(poll)
     if means is None:

@@ -16,7 +16,8 @@ from guards.kube.errors import Forbidden, Invalid, KubeError, NotFound, NotServe
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
 from guards.runner.follower import WorkflowFollower
-from guards.shared.messages.cli_hints import INSTALL_HINT, WORKFLOWS, cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, WORKFLOWS, cli_hint
+from guards.shared.messages.remedies import Step, command_remedy, safe_remedy
 from guards.shared.naming import INSTANCE_LABEL, SUBMITTED_BY, WORKFLOW_TEMPLATE, instance_labels, run_name_prefix
 from workflows.live.run import parse_run, run_label_selector
 from workflows.submission.backend import ArgoBackend
@@ -119,8 +120,8 @@ def _instance_id(template: Object, target: Target) -> str | None:
         raise CommandError(
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} belongs to controller instance "
-            f"{template_instance}, but argo.instanceID is {target.argo_instance_id}. "
-            f"Next: {INSTALL_HINT}",
+            f"{template_instance}, but argo.instanceID is {target.argo_instance_id}",
+            command_remedy(INSTALL_COMMAND),
         )
     return template_instance or target.argo_instance_id
 
@@ -133,11 +134,12 @@ def _get_template(client: ArgoBackend, namespace: str, name: str) -> Object:
         text = f"{client.connection.server_url} does not run Argo Workflows: {error}. Next: check --context"
         raise CommandError(error.exit, text) from error
     except NotFound as error:
-        advice = APPLY_COMMAND
+        apply = safe_remedy("pass -n with the right namespace, or install it", APPLY_COMMAND)
         if name != WORKFLOW_TEMPLATE:
-            advice = f"capi-rollout export, add the file that it names, and {APPLY_COMMAND}"
+            export = Step("pass -n with the right namespace, or export it", "capi-rollout export")
+            apply = safe_remedy("add the file that it names, and install it", APPLY_COMMAND, export)
         cause = f"there is no WorkflowTemplate {name} in namespace {namespace}"
-        raise CommandError(Exit.CONTRACT, f"{cause}. Next: {advice}, or pass -n") from error
+        raise CommandError(Exit.CONTRACT, cause, apply) from error
     except Invalid as error:  # Argo Server rejects a template of another controller instance
         raise CommandError(Exit.CONTRACT, f"{error}. Next: compare argo.instanceID with the server's") from error
     except Unauthenticated:  # a subclass of Forbidden, but no permission is missing
@@ -153,14 +155,15 @@ def check_template(template: Object, target: Target) -> None:
             Exit.CONTRACT,
             f"the WorkflowTemplate {target.namespace}/{WORKFLOW_TEMPLATE} has no parameter "
             f"{', '.join(unknown_parameters)}: "
-            f"it was exported by a different release. Next: {INSTALL_HINT}",
+            "it was exported by a different release",
+            command_remedy(INSTALL_COMMAND),
         )
 
 
 def _permission_error(client: ArgoBackend, verb: str, kind: Kind, namespace: str, error: Forbidden) -> CommandError:
     rule = f"{verb} {kind.resource}"
     if isinstance(client, Client):
-        advice = f"kubectl auth can-i {rule} -n {namespace}"
+        advice = command_remedy(f"kubectl auth can-i {rule} -n {namespace}")
     else:
-        advice = "grant it to the token's ServiceAccount"
-    return CommandError(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error}). Next: {advice}")
+        advice = safe_remedy("grant it to the token's ServiceAccount")
+    return CommandError(Exit.FORBIDDEN, f"not permitted: {rule} in namespace {namespace} ({error})", advice)

@@ -14,6 +14,8 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.errors import KubeError
+from guards.shared.messages.layout import lay_out_error
+from guards.shared.messages.remedies import Remedy, command_remedy
 from guards.shared.messages.text import printable
 from workflows.terminal.problem import CommandError
 from workflows.terminal.program import with_invoked_name
@@ -63,6 +65,11 @@ def print_message(text: str, *, bold: bool = False) -> None:
     _print_to_stderr(text, bold=bold)
 
 
+def print_advice(cause: str, *remedies: Remedy) -> None:
+    """Print a message and its next step to stderr."""
+    print_message("\n".join(lay_out_error(cause, remedies)))
+
+
 def print_output(document: object, output: OutputFormat, *, table: str, name: str, verbatim: bool = False) -> None:
     """Print a result to stdout in the format that `output` selects.
 
@@ -85,26 +92,21 @@ def print_output(document: object, output: OutputFormat, *, table: str, name: st
         typer.echo(text, color=_colour_override())
 
 
-def _exit_with_status(code: int, sentence: str, pause_commands: tuple[str, ...] = ()) -> None:
-    """Print a run's final status message and any `pause_commands` to stderr, then exit with `code`."""
-    if code == 0:
-        _print_to_stderr(f"done: {sentence}", fg=typer.colors.GREEN)
-    else:
-        _print_to_stderr(f"exit {code}: {sentence}", fg=typer.colors.RED)
-    if pause_commands:
-        heading = "Brake: these commands pause the rollout, so that no replacement is created."
-        _print_to_stderr("\n  ".join([heading, *pause_commands]))
-    raise typer.Exit(code)
-
-
 def exit_with_run_result(result: Result, lines: Sequence[str]) -> None:
-    """Print the lines that describe a failure, or else the run's status message. Then exit with the run's code."""
-    if not lines:
-        _exit_with_status(result.exit, result.sentence, result.commands)
-    print_message(lines[0], bold=True)
-    for line in lines[1:]:
-        print_message(line)
+    """Print how the run has ended to stderr, and exit with its code. `lines` describe a failure, if they are known."""
+    from guards.output.ending import format_ending
+
+    if result.exit is Exit.DONE:
+        _print_to_stderr(f"done: {result.sentence}", fg=typer.colors.GREEN)
+    else:
+        _print_failure(lines or format_ending(result))
     raise typer.Exit(result.exit)
+
+
+def _print_failure(lines: Sequence[str]) -> None:
+    _print_to_stderr(lines[0], fg=typer.colors.RED, bold=True)
+    for line in lines[1:]:
+        _print_to_stderr(line)
 
 
 def colour_lines(lines: Iterable[tuple[str, str]]) -> str:
@@ -124,12 +126,12 @@ def detach_on_interrupt() -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        print_message("interrupted; the run continues. Next: capi-rollout watch")
+        print_advice("interrupted; the run continues", command_remedy("capi-rollout watch"))
         raise typer.Exit(Exit.CTRL_C) from None
 
 
 def handle_command_errors[**P](command: Callable[P, None]) -> Callable[P, None]:
-    """Decorate a command to print an expected error as one line and exit with its code.
+    """Decorate a command to print an expected error with its next step, and exit with its code.
 
     A traceback appears only for a bug, or with --debug.
     """
@@ -141,7 +143,10 @@ def handle_command_errors[**P](command: Callable[P, None]) -> Callable[P, None]:
         except (CommandError, KubeError) as error:
             if Debug.enabled:
                 traceback.print_exception(error)
-            _print_to_stderr(f"error: {error}", fg=typer.colors.RED)
+            if isinstance(error, KubeError):
+                _print_failure(lay_out_error(f"error: {error.cause}", error.remedies))
+            else:
+                _print_failure(error.lines())
             raise typer.Exit(error.exit) from None
         except KeyboardInterrupt:
             print_message("interrupted")

@@ -21,7 +21,9 @@ from guards.kube.errors import NotConfigured, Unauthenticated, Unreachable
 from guards.parameters import DEFAULT_REMEDIATIONS, USER_PARAMETER_SPECS
 from guards.shared.durations import parse_duration
 from guards.shared.files import may_exist
+from guards.shared.messages.remedies import command_remedy, safe_remedy
 from guards.shared.parameter_specs import ParameterSpec
+from workflows.terminal.arguments import HIDDEN_ALIASES, LOCATION_FLAGS, TUNING_FLAGS
 from workflows.terminal.console import print_message
 from workflows.terminal.problem import CommandError
 from workflows.terminal.target import Target, build_target, split_cluster_argument
@@ -35,17 +37,32 @@ DEFAULT_SITE_FILE = Path("rollout.yaml")
 KubeconfigOption = Annotated[
     str | None,
     typer.Option(
-        metavar="FILE", help="Kubeconfig of the management cluster. [default: $KUBECONFIG, else ~/.kube/config]"
+        metavar="FILE",
+        help="Kubeconfig of the management cluster. [default: $KUBECONFIG, else ~/.kube/config]",
+        rich_help_panel=LOCATION_FLAGS,
     ),
 ]
-ContextOption = Annotated[str | None, typer.Option(metavar="NAME", help="Kubeconfig context to use.")]
+ContextOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Kubeconfig context to use.", rich_help_panel=LOCATION_FLAGS)
+]
 SiteOption = Annotated[
     Path | None,
-    typer.Option("--site", metavar="FILE", help=f"Config file. [default: {DEFAULT_SITE_FILE}, if it exists]"),
+    typer.Option(
+        "--site",
+        metavar="FILE",
+        help=f"Config file. [default: {DEFAULT_SITE_FILE}, if it exists]",
+        rich_help_panel=LOCATION_FLAGS,
+    ),
 ]
 NamespaceOption = Annotated[
     str | None,
-    typer.Option("-n", "--namespace", metavar="NAME", help="Namespace of the Workflows. [default: argo.namespace]"),
+    typer.Option(
+        "-n",
+        "--namespace",
+        metavar="NAME",
+        help="Namespace of the Workflows. [default: argo.namespace]",
+        rich_help_panel=LOCATION_FLAGS,
+    ),
 ]
 YesOption = Annotated[bool, typer.Option("--yes", "-y", help="Skip the confirmation prompt.")]
 WorkloadKubeconfigOption = Annotated[
@@ -64,7 +81,7 @@ ServerOption = Annotated[
 ]
 StepImageOption = Annotated[
     str | None,
-    typer.Option(metavar="NAME:TAG", help="The step image that you pushed. [default: that of a released wheel]"),
+    typer.Option(metavar="NAME:TAG", help="The step image that you built and pushed (docs/install.md)."),
 ]
 PullSecretsOption = Annotated[
     list[str] | None,
@@ -72,11 +89,11 @@ PullSecretsOption = Annotated[
 ]
 HelmOption = Annotated[bool, typer.Option("--helm", help="Render local charts with `helm template`.")]
 
-_FLAGS_BY_PARAMETER = {
-    "clusterName": ("--cluster", "--cluster-name"),
-    "pools": ("--pool", "--pools"),
-    "replaceMachine": ("--replace", "--replace-machine"),
+_FLAG_BY_PARAMETER = {"clusterName": "--cluster", "pools": "--pool", "replaceMachine": "--replace"}
+_HEADING_BY_PARAMETER = dict.fromkeys((*_FLAG_BY_PARAMETER, "scope", "repair", "acknowledge")) | {
+    "clusterNamespace": LOCATION_FLAGS
 }
+"""The run parameters that are no tuning. None lists one among the everyday flags."""
 HIDDEN_PARAMETERS = ("tcpGeneration",)
 """The run parameters that only the trigger sets. Their flags work, but the help and docs/cli.md omit them."""
 WORD_PARAMETER = "repairMachines"
@@ -179,16 +196,23 @@ def _build_flag(spec: ParameterSpec) -> inspect.Parameter:
     help_text += f" [default: {default}]"
 
     is_hidden = spec.name in HIDDEN_PARAMETERS
+    heading = _HEADING_BY_PARAMETER.get(spec.name, TUNING_FLAGS)
     is_boolean = spec.default in ("true", "false")
     if is_boolean:
         value_type = bool | None
         negated_flag = "--no-" + spec.flag.removeprefix("--")
-        option = typer.Option(f"{spec.flag}/{negated_flag}", help=help_text, hidden=is_hidden)
+        option = typer.Option(f"{spec.flag}/{negated_flag}", help=help_text, hidden=is_hidden, rich_help_panel=heading)
     else:
         list_choices = (lambda: list(spec.choices)) if spec.choices else None
-        flag_names = _FLAGS_BY_PARAMETER.get(spec.name, (spec.flag,))
+        flag = _FLAG_BY_PARAMETER.get(spec.name)
+        flag_names = (flag, HIDDEN_ALIASES[flag]) if flag else (spec.flag,)
         option = typer.Option(
-            *flag_names, metavar=_metavar(spec), help=help_text, autocompletion=list_choices, hidden=is_hidden
+            *flag_names,
+            metavar=_metavar(spec),
+            help=help_text,
+            autocompletion=list_choices,
+            hidden=is_hidden,
+            rich_help_panel=heading,
         )
     return inspect.Parameter(
         spec.field_name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[value_type, option]
@@ -218,8 +242,8 @@ def load_target(site_file: Path | None, namespace: str | None, arguments: dict[s
     """Return the cluster and run parameters that the config file and the flags select. Raises `CommandError`."""
     site = _load_optional_site(site_file)
     if site is None and not arguments.get("clusterName"):
-        advice = "capi-rollout init, or add --cluster NAME or --site FILE"
-        raise CommandError(Exit.USAGE, f"no cluster given and no {DEFAULT_SITE_FILE} found. Next: {advice}")
+        create = safe_remedy("add --cluster NAME or --site FILE, or create the file", "capi-rollout init")
+        raise CommandError(Exit.USAGE, f"no cluster given and no {DEFAULT_SITE_FILE} found", create)
     return build_target(site, namespace, arguments)
 
 
@@ -234,8 +258,8 @@ def load_site(path: Path, *, for_export: bool = False) -> Site:
             init_command = "capi-rollout init"
             if path != DEFAULT_SITE_FILE:
                 init_command += f" --site {shlex.quote(str(path))}"
-            message = f"{error}. Next: {init_command}, or pass another file with --site FILE"
-            raise CommandError(Exit.USAGE, message) from error
+            create = safe_remedy("pass another file with --site FILE, or create this one", init_command)
+            raise CommandError(Exit.USAGE, str(error), create) from error
         if isinstance(error.__cause__, OSError):
             raise CommandError(Exit.USAGE, f"{error}. Next: pass another file with --site FILE") from error
         raise CommandError(Exit.USAGE, str(error)) from error
@@ -262,10 +286,8 @@ def connect_management_cluster(kubeconfig: str | None, context: str | None, offl
     try:
         connection = connect(kubeconfig, context)
     except NotConfigured as error:
-        message = str(error)
-        if offline:
-            message += f". Without a cluster: {offline}"
-        raise CommandError(Exit.USAGE, message) from error
+        without_cluster = [safe_remedy("work without a cluster", offline)] if offline else []
+        raise CommandError(Exit.USAGE, error.cause, *error.remedies, *without_cluster) from error
 
     print_message(f"context {connection.context}  {connection.server_url}", bold=True)
     client = Client(connection)
@@ -273,9 +295,11 @@ def connect_management_cluster(kubeconfig: str | None, context: str | None, offl
         yield client
     except Unreachable as error:
         next_command = f"kubectl --context {connection.context} version"
-        raise CommandError(error.exit, f"{error}. Next: {next_command}") from error
+        raise CommandError(error.exit, str(error), command_remedy(next_command)) from error
     except Unauthenticated as error:
-        raise CommandError(error.exit, f"{error}. Next: kubectl --context {connection.context} auth whoami") from error
+        raise CommandError(
+            error.exit, str(error), command_remedy(f"kubectl --context {connection.context} auth whoami")
+        ) from error
     finally:
         client.close()
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
+from guards.shared.messages.remedies import Remedy, command_remedy
 from workflows.terminal import shell
 from workflows.terminal.console import handle_command_errors, print_message
 from workflows.terminal.options import HelmOption, find_helm
@@ -67,15 +68,15 @@ def verify(
         with limit_resources(VERIFY_TIMEOUT_SECONDS):
             report = verify_folder(folder, options)
     except BadSettings as error:
-        raise _usage_error(f"{error}. Next: ${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml") from error
+        raise _usage_error(str(error), command_remedy(f"${{EDITOR:-vi}} {folder}/.capi-rollout-verify.yaml")) from error
     except YamlLimitExceeded as error:
         text = f"{shell.quote_path(folder)}: more than {error}, nothing was verified. Next: name a folder, or --exclude"
         raise _usage_error(text) from error
     _print_and_exit(report, output, folder, options, is_since_given=since is not None)
 
 
-def _usage_error(text: str) -> CommandError:
-    return CommandError(Exit.USAGE, shell.escape_unprintable(text))
+def _usage_error(text: str, *remedies: Remedy) -> CommandError:
+    return CommandError(Exit.USAGE, shell.escape_unprintable(text), *remedies)
 
 
 def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
@@ -85,11 +86,11 @@ def _folder_and_files(paths: list[Path]) -> tuple[str, frozenset[str]]:
     """
     for path in paths:
         if not path.exists():
-            raise _usage_error(f"{path}: no such file or folder. Next: capi-rollout verify .")
+            raise _usage_error(f"{path}: no such file or folder", command_remedy("capi-rollout verify ."))
 
     if any(path.is_dir() for path in paths):
         if len(paths) > 1:
-            raise _usage_error("expected either one folder or a list of files. Next: capi-rollout verify .")
+            raise _usage_error("expected either one folder or a list of files", command_remedy("capi-rollout verify ."))
         return os.path.relpath(paths[0]), frozenset()
 
     files = frozenset(os.path.relpath(path) for path in paths)
@@ -129,11 +130,12 @@ def _print_and_exit(
         message = f"{fatal_comparison_error}, so no change was verified"
         if is_since_given:
             message = f"--since {options.base_revision}: {fatal_comparison_error}, nothing was compared with it"
-        raise _usage_error(f"{message}. Next: {report.fetch_command or 'git log'}")
+        raise _usage_error(message, command_remedy(report.fetch_command or "git log"))
     if not report.checked_object_count and not report.undeployed_object_count:
         raise _usage_error(
             f"{quoted_folder}: {report.file_count} YAML files and no relevant objects (MachineDeployment, "
-            "control plane, …), nothing was verified. Next: grep -rl 'kind: MachineDeployment' .",
+            "control plane, …), nothing was verified",
+            command_remedy("grep -rl 'kind: MachineDeployment' ."),
         )
 
 
@@ -148,20 +150,21 @@ def _require_files(report: VerifyReport, quoted_folder: str, options: VerifyOpti
             "nothing was verified"
         )
         if options.exclude_patterns:
-            raise _usage_error(f"{text}. Next: capi-rollout verify {quoted_folder}")
-        raise _usage_error(f"{text}. Next: cat {quoted_folder}/{SETTINGS_FILE}")
+            raise _usage_error(text, command_remedy(f"capi-rollout verify {quoted_folder}"))
+        raise _usage_error(text, command_remedy(f"cat {quoted_folder}/{SETTINGS_FILE}"))
 
     if not report.file_count:
         find_command = f"find {quoted_folder} -name '*.y*ml' -not -path '*/.*'"
         raise _usage_error(
-            f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified. Next: {find_command}"
+            f"{quoted_folder}: no YAML files outside of hidden folders, nothing was verified",
+            command_remedy(find_command),
         )
 
     if report.unverified_paths:
         paths = [shell.escape_unprintable(path) for path in report.unverified_paths]
         message = f"{join_truncated(paths)}: not a YAML file that this tree uses"
         if len(report.unverified_paths) == len(options.selected_paths):
-            raise _usage_error(f"{message}, nothing was verified. Next: capi-rollout verify .")
+            raise _usage_error(f"{message}, nothing was verified", command_remedy("capi-rollout verify ."))
         print_message(message)
 
 

@@ -31,6 +31,8 @@ from guards.shared.naming import (
     NUDGE_ANNOTATION,
     SKIP_CHECKS,
     STABLE_CONTROL_PLANE,
+    TALOS_SECRET,
+    talosconfig_key,
 )
 from guards.shared.runs import RunKind
 from guards.shared.values import Reference
@@ -46,6 +48,19 @@ FLUX_MANAGER_FLAG = "--field-manager=flux-client-side-apply"
 
 A Flux sync removes fields whose field manager is named kubectl*.
 """
+
+
+def store_talosconfig_remedy(parameters: Parameters) -> Remedy:
+    """Return the steps that give the runs a Talos credential. They keep the Secret's keys for other clusters."""
+    key = talosconfig_key(parameters.cluster_namespace, parameters.cluster_name)
+    kubectl = f"kubectl -n {parameters.workflow_namespace}"
+    issue = f"talosctl -n CONTROL_PLANE_ADDRESS config new --roles=os:operator --crt-ttl=720h {key}"
+    print_secret = f"{kubectl} create secret generic {TALOS_SECRET} --from-file={key} --dry-run=client -o json"
+    return safe_remedy(
+        f"store it as the key {key} of Secret {TALOS_SECRET}, or of the one that `remediation.talosSecret` names",
+        f"{print_secret} | {kubectl} apply --server-side --force-conflicts --field-manager={key} -f -",
+        Step("issue an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)", issue),
+    )
 
 
 def cli(poll: Poll, verb: str, flags: str = "") -> str:

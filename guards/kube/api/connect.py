@@ -56,7 +56,7 @@ def _connect_in_cluster(environ: Mapping[str, str], folder: Path, monotonic: Cal
     port = environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         raise NotConfigured(
-            f"{folder} is there, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig, or run in a pod"
+            "a ServiceAccount is mounted, but KUBERNETES_SERVICE_HOST is not set. Next: pass --kubeconfig"
         )
 
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
@@ -85,7 +85,7 @@ class TokenFile:
     def __call__(self) -> str:
         if self._monotonic() - self._read_at >= _MAX_TOKEN_AGE_SECONDS:
             token = _read_required(self._path, "a token")
-            self._header = validate_authorization(f"Bearer {token}", str(self._path))
+            self._header = validate_authorization(f"Bearer {token}", "the pod's ServiceAccount")
             self._read_at = self._monotonic()
         return self._header
 
@@ -98,5 +98,5 @@ def _read_required(path: Path, expected: str) -> str:
         problem = "is empty"
     except OSError as error:
         problem = str(error.strerror)
-    advice = f"kubectl describe pod, and see what is mounted at {path.parent}"
-    raise NotConfigured(f"{path}: {problem}, expected {expected}. Next: {advice}")
+    cause = f"{path.name} of the pod's ServiceAccount: {problem}, expected {expected}"
+    raise NotConfigured(f"{cause}. Next: check that the pod does not set automountServiceAccountToken: false")

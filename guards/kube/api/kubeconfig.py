@@ -19,10 +19,11 @@ from guards.kube.api.official_client import load_endpoint
 from guards.kube.errors import NotConfigured
 from guards.kube.ports import Object
 from guards.shared.files import may_exist, read_limited
+from guards.shared.messages.remedies import command_remedy, safe_remedy
 
 _MIN_SUGGESTION_SIMILARITY = 0.3  # from 0 to 1: how close a context's name must be to a mistyped one
 
-_NEXT_STEP = "Next: kubectl config view --minify"
+_VIEW_CONTEXT = command_remedy("kubectl config view --minify")
 
 
 def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ: Mapping[str, str]) -> Connection:
@@ -59,21 +60,27 @@ def connect_with_kubeconfig(kubeconfig: str | None, context: str | None, environ
 def _require_context(name: str | None, known_names: list[str], path_list: str) -> str:
     if not name:
         choices = ", ".join(known_names) or "none"
-        raise NotConfigured(f"{path_list}: no current-context (contexts: {choices}). Next: pass --context NAME")
+        raise NotConfigured(f"{path_list}: no current-context (contexts: {choices})").advising(
+            safe_remedy("pass --context NAME")
+        )
     if name in known_names:
         return name
 
     close_matches = difflib.get_close_matches(name, known_names, cutoff=_MIN_SUGGESTION_SIMILARITY)
     suggestions = close_matches or known_names
-    hint = f"did you mean {suggestions[0]!r}? " if suggestions else ""
-    raise NotConfigured(f"{path_list}: no context {name!r}; {hint}Next: kubectl config get-contexts")
+    hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
+    raise NotConfigured(f"{path_list}: no context {name!r}{hint}").advising(
+        command_remedy("kubectl config get-contexts")
+    )
 
 
 def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path]:
     """Return the existing kubeconfig files to read. An explicitly named file must exist, as with kubectl."""
     if kubeconfig:
         if not _may_be_file(Path(kubeconfig).expanduser()):
-            raise NotConfigured(f"--kubeconfig {kubeconfig}: no such file. Next: ls -l {kubeconfig}")
+            raise NotConfigured(f"--kubeconfig {kubeconfig}: no such file").advising(
+                command_remedy(f"ls -l {kubeconfig}")
+            )
         return [Path(kubeconfig).expanduser()]
 
     path_list = environ.get("KUBECONFIG", "")
@@ -85,7 +92,9 @@ def _find_files(kubeconfig: str | None, environ: Mapping[str, str]) -> list[Path
         problem = "there is no ~/.kube/config"
         if path_list:
             problem = f"KUBECONFIG={path_list} names no existing file"
-        raise NotConfigured(f"no cluster configured: {problem}. Next: pass --kubeconfig FILE, or set KUBECONFIG")
+        raise NotConfigured(f"no cluster configured: {problem}").advising(
+            safe_remedy("pass --kubeconfig FILE, or set KUBECONFIG")
+        )
     return existing_paths
 
 
@@ -98,14 +107,18 @@ def _read_kubeconfig(path: Path) -> Object:
     try:
         document = yaml.safe_load(read_limited(path).decode())
     except OSError as error:
-        raise NotConfigured(f"{path}: {error.strerror}. Next: ls -l {path}") from error
+        raise NotConfigured(f"{path}: {error.strerror}").advising(command_remedy(f"ls -l {path}")) from error
     except (ValueError, yaml.YAMLError) as error:
         # Omit the parser's message and do not chain the error: it quotes the line, which may hold a token.
         mark = getattr(error, "problem_mark", None)
         where = f" (line {mark.line + 1})" if mark else ""
-        raise NotConfigured(f"{path}: is not YAML{where}, expected a kubeconfig. Next: kubectl config view") from None
+        raise NotConfigured(f"{path}: is not YAML{where}, expected a kubeconfig").advising(
+            command_remedy("kubectl config view")
+        ) from None
     if not isinstance(document, dict):
-        raise NotConfigured(f"{path}: is empty or not a mapping, expected a kubeconfig. Next: kubectl config view")
+        raise NotConfigured(f"{path}: is empty or not a mapping, expected a kubeconfig").advising(
+            command_remedy("kubectl config view")
+        )
     return document
 
 
@@ -140,7 +153,7 @@ def _impersonation_headers(user: Object, source: str) -> tuple[tuple[str, str], 
     """
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
-        raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping. {_NEXT_STEP}")
+        raise NotConfigured(f"{source}: as-user-extra of its user is not a mapping").advising(_VIEW_CONTEXT)
 
     headers = []
     for field, header in (("as", "Impersonate-User"), ("as-uid", "Impersonate-Uid")):
@@ -159,7 +172,9 @@ def _impersonation_headers(user: Object, source: str) -> tuple[tuple[str, str], 
             headers.append((header, value))
 
     if headers and not user.get("as"):
-        raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as. {_NEXT_STEP}")
+        raise NotConfigured(f"{source}: its user has as-uid, as-groups or as-user-extra without as").advising(
+            _VIEW_CONTEXT
+        )
     return tuple(headers)
 
 
@@ -174,4 +189,4 @@ def _is_printable(value: object) -> bool:
 
 
 def _invalid_field_error(source: str, field: str, expected: str) -> NotConfigured:
-    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}. {_NEXT_STEP}")
+    return NotConfigured(f"{source}: {field} of its user is invalid, expected {expected}").advising(_VIEW_CONTEXT)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from guards.kube.api.endpoint import Endpoint, validate_authorization
 from guards.kube.errors import NotConfigured
+from guards.shared.messages.remedies import command_remedy
 
 if TYPE_CHECKING:
     from kubernetes.client import Configuration
@@ -36,7 +37,9 @@ class _ContextLoader:
             from kubernetes.config import kube_config
         except ImportError as error:
             problem = "a kubeconfig is read by the official Kubernetes client, which is not installed"
-            raise NotConfigured(f"{path_list}: {problem} ({error}). Next: pip install kubernetes") from error
+            raise NotConfigured(f"{path_list}: {problem} ({error})").advising(
+                command_remedy("pip install kubernetes")
+            ) from error
 
         self._path_list = path_list
         self._context = context
@@ -105,7 +108,9 @@ def _loader_errors(path_list: str, context: str) -> Iterator[None]:
     if errors.messages:
         # The loader only logs a failing credential plugin, and would go on without credentials.
         message = errors.messages[0]
-        raise NotConfigured(f"{path_list}: context {context!r}: {message}. Next: kubectl --context {context} version")
+        raise NotConfigured(f"{path_list}: context {context!r}: {message}").advising(
+            command_remedy(f"kubectl --context {context} version")
+        )
 
 
 class _LoggedErrors(logging.Handler):

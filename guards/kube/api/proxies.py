@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.errors import NotConfigured
+from guards.shared.messages.remedies import command_remedy
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 _LOOPBACK = ("127.0.0.0/8", "::1")
@@ -25,7 +26,9 @@ def select_proxy(endpoint: Endpoint, environ: Mapping[str, str], context_label: 
     try:
         selected = find_proxy_in_environment(endpoint.url, environ)
     except ValueError:
-        raise NotConfigured(f"{context_label}: its server is not a URL. Next: kubectl config view --minify") from None
+        raise NotConfigured(f"{context_label}: its server is not a URL").advising(
+            command_remedy("kubectl config view --minify")
+        ) from None
     if selected is None:
         return None
     variable, proxy_url = selected

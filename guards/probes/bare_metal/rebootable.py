@@ -15,7 +15,6 @@ from guards.core.model import Machine
 from guards.core.remediation.credential import unusable_credential_reason
 from guards.core.wording.host_providers import may_have_dead_host
 from guards.probes.context import ProbeContext
-from guards.shared.naming import talosconfig_key
 from guards.shared.values import TalosInstallation
 from guards.talos.ports import BadCredential, NoCredential, TalosHosts
 
@@ -97,11 +96,8 @@ def _credential_problem(talos: TalosHosts, context: ProbeContext) -> str | None:
     """Return why the run's Talos credential cannot be used, or None if it can."""
     try:
         return unusable_credential_reason(talos.credential(), context.snapshot.taken_at, context.parameters)
-    except NoCredential:
-        cluster = context.snapshot.cluster
-        return f"the Talos Secret has no key {talosconfig_key(cluster.namespace, cluster.name)}"
-    except BadCredential as error:
-        return error.problem
+    except (NoCredential, BadCredential) as error:
+        return str(error)
 
 
 def _find_installation(

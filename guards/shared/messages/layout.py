@@ -49,17 +49,21 @@ def lay_out(
 
     `quoted` are finished lines that follow the headline, such as a hook's log. `avoid` says what not to do.
     """
-    lines = [printable(headline, _MAX_TEXT_CHARS), *quoted]
+    lines = [printable(headline, _MAX_TEXT_CHARS), *quoted, *advice_lines(remedies, avoid)]
+    return lines + _section("Details:", map(_bullet, details))
+
+
+def advice_lines(remedies: Sequence[Remedy], avoid: Iterable[str] = ()) -> Iterator[str]:
+    """Yield the sections with the remedies, whose headings say what they can lose."""
     reverts = list(takewhile(lambda remedy: remedy.finishes_a_revert, remedies))
     for remedy in reverts:
-        lines += _section(f"{sentences.revert_introduction(remedy).capitalize()}:", remedy_lines([remedy]))
+        yield from _section(f"{sentences.revert_introduction(remedy).capitalize()}:", remedy_lines([remedy]))
 
     for risk, heading in _HEADING_BY_RISK.items():
         group = [remedy for remedy in remedies[len(reverts) :] if remedy.loss is risk]
-        lines += _section("Otherwise:" if reverts and risk is Risk.NOTHING else heading, remedy_lines(group))
+        yield from _section("Otherwise:" if reverts and risk is Risk.NOTHING else heading, remedy_lines(group))
         if risk is Risk.NOTHING:
-            lines += _section("What not to do:", map(_bullet, avoid))
-    return lines + _section("Details:", map(_bullet, details))
+            yield from _section("What not to do:", map(_bullet, avoid))
 
 
 def lay_out_findings(
@@ -76,11 +80,27 @@ def lay_out_findings(
     that command, which checks whether they still apply. The exception is one that finishes a revert.
     """
     headline, details = describe_causes(findings)
-    brake = [pause_remedy(pause_commands)] if pause_commands else []
+    brake = []
+    if pause_commands:
+        brake.append(pause_remedy(pause_commands))
+        details.append("while paused, no replacement is created, until `capi-rollout release` ends the pause")
     remedies = sort_by_risk(chain(brake, *(finding.remedies for finding in findings)))
     if explain_command:
         remedies = leave_risks_to_explain(remedies, explain_command)
     return lay_out(prefix + headline, remedies, quoted=quoted, details=details)
+
+
+def lay_out_error(cause: str, remedies: Sequence[Remedy]) -> list[str]:
+    """Return the lines of a command's error: the cause, and below it each step, without headings.
+
+    Advice that has no command may be part of the cause, after `Next:`. It gets a line of its own too.
+    """
+    lines = cause.replace(". Next: ", "\nNext: ").replace("? Next: ", "?\nNext: ").split("\n")
+    for introduction, remedy in sentences.with_connecting_words([remedies]):
+        for step, (text, commands) in enumerate(sentences.group_instructions(remedy)):
+            words = introduction.capitalize() + text if step == 0 else text
+            lines += _instruction_lines("", words.rstrip(": "), commands)
+    return lines
 
 
 def describe_causes(findings: Sequence[FindingLike]) -> tuple[str, list[str]]:

@@ -177,6 +177,11 @@ def safe_remedy(text: str, command: str = "", *first: Step) -> Remedy:
     return Remedy(text, command, loss=Risk.NOTHING, first=first)
 
 
+def command_remedy(command: str) -> Remedy:
+    """Return the remedy of an error whose cause already says what the command is for."""
+    return Remedy("", command, loss=Risk.NOTHING)
+
+
 def strategy_remedy(edit: str) -> Remedy:
     """Return the advice to edit a strategy. A rollout that was waiting for a spare host starts with that edit."""
     return safe_remedy(f"{edit} in git, but if a rollout is pending, install the gate first, or a machine goes at once")

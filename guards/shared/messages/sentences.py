@@ -15,12 +15,14 @@ from itertools import chain, groupby
 from typing import Protocol
 
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, sort_by_risk
-from guards.shared.messages.text import printable, split_clauses, truncate_bytes
+from guards.shared.messages.text import as_headline, printable, split_clauses, truncate_bytes
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 
 UNLIMITED = sys.maxsize
 MAX_HEADLINE_CHARS = 140
 """Of the cause with which a message begins. A longer one is shortened there, and is whole in the details."""
+_MAX_CHARS_BEFORE_ADVICE = 240
+DETAILS_SEPARATOR = "; details: "
 _MAX_PHONE_LINE_LENGTH = 220
 _MAX_PHONE_LENGTH = 450
 """The maximum number of characters with which a notification says what has happened."""
@@ -49,6 +51,14 @@ class FindingLike(Protocol):
 def format_with_remedies(cause: str, remedies: Iterable[Remedy], limit: int = UNLIMITED) -> str:
     """Return `CAUSE; next: REMEDIES`, with the least destructive remedy first."""
     return _join_within_limit(cause, [tuple(remedies)], limit)
+
+
+def format_error(cause: str, remedies: Sequence[Remedy]) -> str:
+    """Return `CAUSE. Next: REMEDIES` as the text of an exception, or only the cause if there is no remedy."""
+    if not remedies:
+        return cause
+    advice = "".join(_format_remedies([remedies], format_command=str)).removeprefix("; next: ")
+    return f"{cause}{'' if cause.endswith(('.', '?')) else '.'} Next: {advice}"
 
 
 def format_with_fix(cause: str, remedies: Iterable[Remedy]) -> str:
@@ -80,14 +90,30 @@ def format_findings(findings: Sequence[FindingLike], limit: int = UNLIMITED) -> 
 def format_failure(findings: Sequence[FindingLike], label: str = "", limit: int = UNLIMITED) -> str:
     """Return the status message of a failed step, prefixed with `label`.
 
-    The message ends with a full stop only if it has no remedies, because a full stop after a command could be
-    copied with it.
+    The advice follows a short cause, so that it shows wherever the line is cut. The message ends with a full stop
+    only if it has no remedies, because a full stop after a command could be copied with it.
     """
     prefix = f"{label}: " if label else ""
-    text = format_findings(findings, limit - len(prefix) - len("."))
+    limit -= len(prefix) + len(".")
     if not any(finding.remedies for finding in findings):
-        text = text.removesuffix(".") + "."
-    return prefix + text
+        return prefix + format_findings(findings, limit).removesuffix(".") + "."
+    if len("; ".join(map(format_with_rule, findings))) <= _MAX_CHARS_BEFORE_ADVICE:
+        return prefix + format_findings(findings, limit)
+    return prefix + _format_with_details_last(findings, limit)
+
+
+def _format_with_details_last(findings: Sequence[FindingLike], limit: int) -> str:
+    """Return `FIRST CAUSE; next: REMEDIES; details: OTHER CAUSES`. A long first cause is whole only in the details."""
+    details = list(map(format_with_rule, findings))
+    if len(details[0]) <= _MAX_CHARS_BEFORE_ADVICE:
+        lead = details.pop(0)
+    else:
+        lead = as_headline(with_subject(findings[0], findings[0].gist or findings[0].text))
+    tail = DETAILS_SEPARATOR + "; ".join(details)
+    # Long remedies must not crowd out the causes.
+    reserved_for_details = min(_byte_length(tail), limit // 4)
+    opening = _join_within_limit(lead, [finding.remedies for finding in findings], limit - reserved_for_details)
+    return opening + truncate_bytes(tail, limit - _byte_length(opening))
 
 
 def format_success(summaries: Iterable[str]) -> str:

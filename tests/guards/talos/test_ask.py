@@ -199,7 +199,7 @@ def test_no_machine_is_queried_without_a_credential(lab: Lab) -> None:
         NoAnswerReason.NOT_ASKED
     }
     assert (len(found.machines), list(found.etcd)) == (2, ["uid-cp-1"])
-    assert "no such file" in str(found.machines["uid-cp-1"])
+    assert "the Talos Secret has no key" in str(found.machines["uid-cp-1"])
     assert machine.seen == []
 
 

@@ -118,7 +118,7 @@ def test_reboot_raises_a_not_connected_error_if_the_machine_rejects_the_client_c
 def test_reboot_raises_not_connected_if_the_talosconfig_file_is_missing(lab: Lab) -> None:
     machine = lab.machine("cp-1", HOME)
     lab.file.unlink()
-    with pytest.raises(NotConnected, match="no such file"):
+    with pytest.raises(NotConnected, match="the Talos Secret has no key"):
         reboot(lab.client())
     assert machine.seen == []
 

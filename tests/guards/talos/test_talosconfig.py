@@ -17,10 +17,6 @@ from tests.support.talos.pki import Authority, Pair, document, talosconfig
 
 FILE = Path("/talos/default.homelab")
 BEGIN, END = datetime(2026, 1, 1, tzinfo=UTC), datetime(2026, 2, 1, tzinfo=UTC)
-NEXT = (
-    "Next: talosctl config new --roles=os:operator --crt-ttl=720h default.homelab; then put this file under the key "
-    "default.homelab into the Secret that is mounted at {folder}"
-)
 
 
 @pytest.fixture(scope="module")
@@ -29,14 +25,12 @@ def client(authority: Authority) -> Pair:
 
 
 def refused(content: str | bytes, now: datetime = BEGIN) -> str:
-    """Return the specific part of the BadCredential message for this content, without the common prefix and suffix."""
+    """Return the specific part of the BadCredential message for this content, without the common prefix."""
     with pytest.raises(BadCredential) as caught:
         validate_talosconfig(FILE, content if isinstance(content, bytes) else content.encode(), now)
-    begin, end = f"{FILE}: ", f". {NEXT.format(folder='/talos')}"
-    said = str(caught.value)
+    begin, said = "key default.homelab of the Talos Secret: ", str(caught.value)
     assert said.startswith(begin)
-    assert said.endswith(end)
-    return said.removeprefix(begin).removesuffix(end)
+    return said.removeprefix(begin)
 
 
 def with_value(authority: Authority, client: Pair, name: str, value: object) -> str:
@@ -62,12 +56,11 @@ def test_missing_talosconfig_raises_no_credential_and_disables_remediation(tmp_p
     file = tmp_path / "default.homelab"
     with pytest.raises(NoCredential) as caught:
         load_talosconfig(file, BEGIN)
-    expected = f"{file}: no such file, expected a talosconfig. "
-    assert str(caught.value) == expected + NEXT.format(folder=tmp_path)
+    assert str(caught.value) == "the Talos Secret has no key default.homelab"
 
 
 def test_unreadable_talosconfig_is_an_error_and_not_treated_as_missing(tmp_path: Path) -> None:
-    with pytest.raises(BadCredential, match=r": not readable \(Is a directory\), expected a talosconfig\. Next: "):
+    with pytest.raises(BadCredential, match=r": not readable \(Is a directory\), expected a talosconfig$"):
         load_talosconfig(tmp_path, BEGIN)
 
 

@@ -1,4 +1,4 @@
-"""Tests of scale-downs under `protect: strict`, in which a worker that has a Node leaves only by permit."""
+"""Tests of scale-downs under `protect: true`, in which a worker that has a Node leaves only by permit."""
 
 import pytest
 

@@ -64,7 +64,7 @@ class Scenario:
     exempt: str
     """The pool that is not gated, if any."""
     strict: bool
-    """Whether `protect: strict` holds the scale-downs of workers."""
+    """Whether `protect: true` holds the scale-downs of workers."""
     changed: tuple[str, ...]
     """The pools that the first commit changes."""
     upgrade: bool
@@ -122,7 +122,7 @@ class Scenario:
             f"approval {self.approval}": self.approval, f"exempt pool {self.exempt}": self.exempt,
             f"provider {self.provider}": True, "in-place updates": self.in_place, "version upgrade": self.upgrade,
             f"{self.control_planes} control-plane machines": True, "back-off": self.back_off,
-            "protect: strict": self.strict, "connected": self.connected,
+            "protect: true": self.strict, "connected": self.connected,
             "no rollout": not self.changed, "admission lag above 1 s": settings.admission_lag > 1,
         }  # fmt: skip
         return [name for name, value in used.items() if value]

@@ -4,12 +4,12 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
+from guards.output.ending import format_ending
 from guards.shared.messages.remedies import Purpose, Remedy, multi_command_remedy, safe_remedy, sort_by_risk
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import BEFORE
-from workflows.status.ending import format_run_failure
 
 pytestmark = pytest.mark.thorough
 
@@ -61,7 +61,7 @@ def test_watch_ends_with_the_retry():
     result = Result.failed(
         Exit.REFUSED, Finding("hook", "failed", remedies=(safe_remedy("run", "argo resume x"), RETRY))
     )
-    assert_leads_with_a_warning("\n".join(format_run_failure(result, None, "explain")), "a-3")
+    assert_leads_with_a_warning("\n".join(format_ending(result, explain_command="explain")), "a-3")
 
 
 def test_brake_stays_ahead_of_the_retry():

@@ -28,7 +28,7 @@ class Installation:
     exempt: str = ""
     """The name of the exempt pool."""
     holds: bool = False
-    """Whether `protect: strict` holds the scale-downs of every MachineDeployment but `cloud`."""
+    """Whether `protect: true` holds the scale-downs of every MachineDeployment but `cloud`."""
     has_permit: bool = True
     """Whether the RolloutPermit exists."""
     named: str | None = None

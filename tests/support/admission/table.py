@@ -479,7 +479,7 @@ _add(
     "health check: ",
 )
 
-# `protect: strict` holds plain scale-downs.
+# `protect: true` holds plain scale-downs.
 
 FULL, SHRINK = machine_set("full", counts={"replicas": 3}), Scale(2, desired=2)
 _add(

@@ -1,4 +1,4 @@
-"""Simulate `protect: strict`: its settings on the RolloutPermit, and the scale-downs that it rejects."""
+"""Simulate `protect: true`: its settings on the RolloutPermit, and the scale-downs that it rejects."""
 
 from guards.kube.access import ROLLOUT_PERMIT
 from guards.shared.admission import HELD_POOLS_ANNOTATION, ScaleDownGatedPools

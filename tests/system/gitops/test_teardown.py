@@ -1,4 +1,4 @@
-"""With `protect: strict` and pruning, a dropped Namespace removes no machine, and the documented removals still end."""
+"""With `protect: true` and pruning, a dropped Namespace removes no machine, and the documented removals still end."""
 
 import json
 from collections.abc import Iterator

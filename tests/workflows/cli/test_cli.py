@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -13,6 +14,7 @@ import yaml
 from guards.parameters import USER_PARAMETER_SPECS
 from tests.support.cli.fakeapi import FakeApi
 from tests.support.cli.fixtures import ROOT, Run
+from workflows.terminal.arguments import HIDDEN_ALIASES
 
 COMMANDS = ("init", "connect", "export", "submit", "plan", "rehearse", "verify", "doctor", "drill", "gate")
 COMMANDS += ("install", "uninstall")
@@ -32,7 +34,29 @@ def test_every_run_parameter_is_a_submit_flag(run: Run) -> None:
     text = run("submit", "--help").stdout
     flags = {knob.flag for knob in USER_PARAMETER_SPECS} - {"--tcp-generation"}  # only the trigger sets it
     flags = flags - {"--repair-machines"} | {"--data-exists-elsewhere"}
+    flags = flags - set(HIDDEN_ALIASES.values()) | set(HIDDEN_ALIASES)
     assert flags <= {word.rstrip(",") for word in text.split()}
+
+
+def test_help_of_submit_has_the_everyday_flags_first_and_the_tuning_last(run: Run) -> None:
+    text = run("submit", "--help").stdout
+    everyday = text.partition("\nOptions:\n")[2].partition("\n\n")[0]
+    assert re.findall(r"(?m)^  (?:-\w, )?(--[a-z-]+)", everyday) == [
+        "--watch", "--data-exists-elsewhere", "--yes", "--cluster", "--pool", "--scope", "--acknowledge", "--repair",
+        "--replace", "--help",
+    ]  # fmt: skip
+    assert "--poll-interval" in text.partition("\nTuning")[2]
+    assert "1   stopped run" in text
+
+
+def test_flags_named_after_their_parameters_work_but_are_not_listed(run: Run) -> None:
+    assert not set(HIDDEN_ALIASES.values()) & set(run("submit", "--help").stdout.split())
+    dry_run = ("submit", "--dry-run=client", "-ojson")
+    assert (
+        run(*dry_run, "--cluster-name", "a", "--pools", "b").stdout
+        == run(*dry_run, "--cluster", "a", "--pool", "b").stdout
+        != ""
+    )
 
 
 def test_output_has_no_colour_when_not_a_terminal(run: Run) -> None:

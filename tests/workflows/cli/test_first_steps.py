@@ -46,7 +46,7 @@ def check(expression: str) -> dict[str, object]:
 def test_a_command_without_a_config_file_suggests_init(command: str) -> None:
     result = cli(command)
     assert result.exit_code == 2
-    assert "Next: capi-rollout init" in result.stderr
+    assert ":\n      capi-rollout init" in result.stderr
 
 
 @pytest.mark.thorough

@@ -185,7 +185,7 @@ def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: 
     code, said = ended(line)
     assert code == 77
     assert "Unauthorized (credentials refused or expired)" in said
-    assert "Next: kubectl --context mgmt auth whoami" in said
+    assert "Next:\n      kubectl --context mgmt auth whoami" in said
 
 
 @pytest.mark.thorough

@@ -99,7 +99,7 @@ def test_verify_exits_2_if_the_repository_exceeds_a_size_limit(
     code, said_ = run(written(tmp_path, tree), monkeypatch)
     assert code == 2, said_
     assert f"more than {text}" in said_, said_
-    assert "nothing was verified. Next: " in said_, said_
+    assert "nothing was verified\nNext:" in said_, said_
 
 
 @pytest.mark.thorough

@@ -156,7 +156,7 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
     edit(cluster, CLUSTERS, lambda items: items.append(items[0] | other))
     assert re.search("default/old: left out: .*Kubeadm", init().stderr)
     assert [each.name for each in load(folder / "rollout.yaml").enforced] == ["homelab"]
-    assert load(folder / "rollout.yaml").protect == "strict"
+    assert load(folder / "rollout.yaml").protect is True
 
 
 @pytest.mark.thorough

@@ -25,7 +25,7 @@ def test_the_key_of_the_stop_rule_is_ignored_with_a_note_if_it_was_false(tmp_pat
     "keys", [{"protect": True}, {"protect": False, "clusters": [{"name": "lab", "protect": True}]}]
 )
 @pytest.mark.thorough
-def test_protect_true_is_strict(tmp_path, keys):
+def test_protect_strict_is_read_as_true(tmp_path, keys):
     files = render_overlay(loaded(tmp_path, **keys))
     assert files == render_overlay(loaded(tmp_path, protect="strict"))
     assert files != render_overlay(loaded(tmp_path, protect=False))

@@ -11,13 +11,13 @@ import pytest
 
 from guards.core.verdict import Finding, Result
 from guards.exits import Exit
+from guards.output.ending import format_ending
 from guards.shared.messages.remedies import Remedy, safe_remedy
 from tests.workflows.status.watching import SECRET, Watched
-from workflows.status.ending import format_run_failure
 from workflows.status.progress_log import ProgressLog
 
 GOLDEN = Path(__file__).with_name("golden")
-MOST_LINES = 30 - 1
+MOST_LINES = 31 - 1
 """The command also prints its kubeconfig context, which the simulation lacks."""
 
 
@@ -130,7 +130,7 @@ def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_co
     )
     causes = Finding("G2", "2 are down; 1 allowed", "workers", remedies=remedies), Finding("", "\x1b[2Jw-2 is off")
     result = Result(Exit.REFUSED, "", commands=("kubectl annotate",), causes=causes)
-    assert format_run_failure(result, None, "capi-rollout explain") == [
+    assert format_ending(result, explain_command="capi-rollout explain") == [
         "exit 3: workers: 2 are down [G2]",
         "",
         "What to do:",
@@ -144,4 +144,5 @@ def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_co
         "Details:",
         "  - 1 allowed",
         "  -  [2Jw-2 is off",
+        "  - while paused, no replacement is created, until `capi-rollout release` ends the pause",
     ]

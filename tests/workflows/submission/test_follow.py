@@ -71,8 +71,8 @@ def test_wait_prints_no_progress_and_exits_with_the_runs_code(on: Run, api: Fake
 def test_output_of_submit_wait_ends_with_the_suggested_pause_commands_one_per_line(on: Run, api: FakeApi) -> None:
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
-    *_, sentence, _, one, two = on("submit", "--wait").stderr.splitlines()
-    assert (sentence, one, two) == ("exit 3: 2 down [G2]", "  kubectl one", "  kubectl two")
+    sentence, _, _, _, one, two, *_ = on("submit", "--wait").stderr.splitlines()[2:]
+    assert (sentence, one, two) == ("exit 3: 2 down [G2]", "      kubectl one", "      kubectl two")
 
 
 @pytest.mark.parametrize(("outputs", "code"), [({"exitCode": "0"}, 0), ({"exitCode": "64"}, 1), ({}, 1)])
@@ -124,7 +124,7 @@ def test_wait_exits_1_if_run_has_no_valid_report(on: Run, api: FakeApi, case: st
     result = on("submit", "--wait")
     assert result.exit_code == 1
     assert "outcome not established: " in result.stderr
-    assert "Next: capi-rollout plan" in result.stderr
+    assert ":\n      capi-rollout plan" in result.stderr
 
 
 @pytest.mark.thorough

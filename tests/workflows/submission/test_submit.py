@@ -100,7 +100,7 @@ def test_generated_workflow_name_is_truncated_to_the_argo_limit(run: Run) -> Non
         (["--wait", "--dry-run=server"], "--dry-run starts no run to wait for"),
         (["--site", "no.yaml"], "no.yaml: cannot be read"),
         (["--kubeconfig", "no"], "--kubeconfig no: no such file"),
-        (["--context", "mgnt"], "no context 'mgnt'; did you mean 'mgmt'? Next: kubectl config get-contexts"),
+        (["--context", "mgnt"], "no context 'mgnt'; did you mean 'mgmt'?\nNext:\n      kubectl config get-contexts"),
     ],
 )
 def test_invalid_input_is_rejected_before_any_api_request(on: Run, api: FakeApi, argv: list[str], message: str) -> None:
@@ -116,7 +116,7 @@ def test_submit_exits_2_if_there_is_no_kubeconfig(run: Run) -> None:
     result = run("submit")
     assert result.exit_code == 2
     assert result.stderr == (
-        "error: no cluster configured: there is no ~/.kube/config. Next: pass --kubeconfig FILE, or set KUBECONFIG\n"
+        "error: no cluster configured: there is no ~/.kube/config\nNext: pass --kubeconfig FILE, or set KUBECONFIG\n"
     )
 
 
@@ -131,14 +131,14 @@ def test_submit_asks_for_the_cluster_option_if_it_cannot_tell_which_cluster_is_m
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
     result = on("submit")
     assert result.exit_code == 2
-    assert "homelab, lab, lab. Next: add --cluster homelab" in result.stderr
+    assert "homelab, lab, lab\nNext: add --cluster homelab" in result.stderr
     result = on("submit", "--cluster", "lab")
     assert result.exit_code == 2
-    assert "labs, others. Next: add --cluster labs/" in result.stderr
+    assert "labs, others\nNext: add --cluster labs/" in result.stderr
     (folder / "rollout.yaml").unlink()
     result = on("submit")
     assert result.exit_code == 2
-    assert "no rollout.yaml found. Next: capi-rollout init, or add --cluster NAME" in result.stderr
+    assert "no rollout.yaml found\nNext: add --cluster NAME or --site FILE, or create" in result.stderr
     assert on("submit", "--cluster", "lab").exit_code == 0, "a site file is a convenience, not a condition"
 
 
@@ -163,7 +163,7 @@ def test_submit_exits_78_if_the_workflow_template_is_not_installed(on: Run, api:
     result = on("submit")
     assert (result.exit_code, api.posts()) == (78, [])
     assert "there is no WorkflowTemplate capi-rollout-orchestrator in namespace argo" in result.stderr
-    assert "Next: kubectl apply -k overlay/management/argo-workflows" in result.stderr
+    assert "install it:\n      kubectl apply -k overlay/management/argo-workflows" in result.stderr
 
 
 @pytest.mark.thorough
@@ -201,7 +201,7 @@ def test_forbidden_request_names_the_missing_rbac_permission(on: Run, api: FakeA
     assert result.exit_code == 77
     assert f"not permitted: {rule} in namespace argo" in result.stderr
     assert DENIED in result.stderr
-    assert f"Next: kubectl auth can-i {rule} -n argo" in result.stderr
+    assert f"Next:\n      kubectl auth can-i {rule} -n argo" in result.stderr
 
 
 @pytest.mark.thorough
@@ -219,7 +219,7 @@ def test_unreachable_api_server_exits_with_code_69(run: Run, folder: Path) -> No
     assert result.exit_code == 69
     assert "http://127.0.0.1:1" in result.stderr
     assert "refused" in result.stderr
-    assert "Next: kubectl --context mgmt version" in result.stderr
+    assert "Next:\n      kubectl --context mgmt version" in result.stderr
 
 
 @pytest.mark.thorough

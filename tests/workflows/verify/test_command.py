@@ -90,7 +90,7 @@ def test_path_with_nothing_to_verify_exits_2(
     result = run("tree")
     assert (result.exit_code, result.stdout) == (2, "")
     assert said in result.stderr
-    assert "Next: " in result.stderr
+    assert "\nNext:" in result.stderr
 
 
 @pytest.mark.thorough
@@ -138,4 +138,4 @@ def test_verify_prints_a_hint_if_the_since_commit_is_unknown_or_identical_to_the
         "origin/x": "git fetch origin x:refs/remotes/origin/x",
         "gone": "git log --all --oneline",
     }.items():
-        assert run(".", "--since", name).stderr.endswith(f"nothing was compared with it. Next: {command}\n")
+        assert run(".", "--since", name).stderr.endswith(f"nothing was compared with it\nNext:\n      {command}\n")

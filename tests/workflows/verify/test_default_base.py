@@ -91,7 +91,7 @@ def test_clone_without_the_default_branch_fails_with_a_command_that_fetches_it(
     folder = clone(origin, *flags)
     result = run(folder)
     assert result.exit_code == 2
-    subprocess.run(["sh", "-c", result.stderr.rpartition("Next: ")[2]], cwd=folder, check=True, capture_output=True)
+    subprocess.run(["sh", "-c", result.stderr.rpartition("Next:")[2]], cwd=folder, check=True, capture_output=True)
     assert_finds_the_change(folder)
 
 

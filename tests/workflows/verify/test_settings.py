@@ -80,7 +80,7 @@ def test_unreadable_settings_file_exits_2(tmp_path: Path, monkeypatch: pytest.Mo
     (tmp_path / FILE).symlink_to("gone")
     result = run(tmp_path, monkeypatch, ".")
     assert result.exit_code == 2
-    assert f"{FILE}: a broken symlink. Next: " in result.stderr
+    assert f"{FILE}: a broken symlink\nNext:\n      " in result.stderr
 
 
 @pytest.mark.thorough
@@ -120,9 +120,9 @@ def test_excluding_every_file_exits_2(tmp_path: Path, monkeypatch: pytest.Monkey
     asked = run(tmp_path, monkeypatch, ".", "--exclude", "*")
     assert asked.exit_code == 2
     assert "all 3 YAML files are excluded" in asked.stderr
-    assert asked.stderr.endswith("Next: capi-rollout verify .\n")
+    assert asked.stderr.endswith("Next:\n      capi-rollout verify .\n")
     written(tmp_path, {FILE: "exclude: ['*']\n"})
-    assert run(tmp_path, monkeypatch, ".").stderr.endswith(f"Next: cat ./{FILE}\n")
+    assert run(tmp_path, monkeypatch, ".").stderr.endswith(f"Next:\n      cat ./{FILE}\n")
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_verify_exits_2_if_given_two_folders_a_missing_file_or_a_file_outside_th
     result = run(written(tmp_path / "tree", KUSTOMIZED), monkeypatch, *arguments)
     assert result.exit_code == 2, result.stderr
     assert said in result.stderr, result.stderr
-    assert "Next: " in result.stderr, result.stderr
+    assert "\nNext:" in result.stderr, result.stderr
 
 
 def test_tree_with_manifests_only_in_hidden_folders_exits_2_and_suggests_a_find_command(

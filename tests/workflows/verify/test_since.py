@@ -25,7 +25,7 @@ def test_verify_exits_with_code_2_and_suggests_git_fetch_if_the_since_commit_is_
     committed(written(tmp_path, KUSTOMIZED))
     result = run(tmp_path, monkeypatch, "--since", "origin/main", "-o", "github")
     assert result.exit_code == 2
-    assert "Next: git fetch origin main" in result.stderr
+    assert "Next:\n      git fetch origin main" in result.stderr
     assert result.stdout.startswith("::error title=since::changes were not verified: there is no commit origin/main in")
     assert run(tmp_path, monkeypatch, "--since", "HEAD").exit_code == 0
 

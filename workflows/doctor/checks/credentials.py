@@ -8,7 +8,7 @@ from guards.core.remediation.credential import unusable_credential_reason
 from guards.kube.fields import get_dict
 from guards.kube.ports import Object
 from guards.parameters import Parameters
-from guards.shared.naming import TALOS_FOLDER, talosconfig_key
+from guards.shared.naming import talosconfig_key
 from guards.talos.ports import BadCredential
 from guards.talos.talosconfig import validate_talosconfig
 from workflows.doctor.access import ClusterAccess
@@ -48,9 +48,9 @@ def _check_talosconfig(facts: DoctorFacts, cluster: Cluster, secret_data: Object
         return failure_row(message, renew_command)
 
     try:
-        login = validate_talosconfig(Path(TALOS_FOLDER) / key, base64.b64decode(str(secret_data[key])), facts.now)
+        login = validate_talosconfig(Path(key), base64.b64decode(str(secret_data[key])), facts.now)
     except BadCredential as error:
-        return failure_row(error.problem, renew_command)
+        return failure_row(str(error), renew_command)
     except ValueError:
         return failure_row(f"{key} in Secret {secret_name} is not base64", renew_command)
 

@@ -99,7 +99,7 @@ def check_prerequisites(facts: DoctorFacts) -> Iterator[ResultRow]:
 
 
 def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Fail if the Cluster has the annotation that allows its deletion despite `protect: strict`."""
+    """Fail if the Cluster has the annotation that allows its deletion despite `protect: true`."""
     if not facts.site.protects(cluster):
         return
     live_cluster = facts.get(CLUSTER, cluster.namespace, cluster.name)
@@ -115,7 +115,7 @@ def _check_deletion_annotation(facts: DoctorFacts, cluster: Cluster) -> Iterator
 
 
 def _check_held_pools(facts: DoctorFacts, cluster: Cluster) -> Iterator[ResultRow]:
-    """Warn if an autoscaler acts on a pool whose scale-downs `protect: strict` holds."""
+    """Warn if an autoscaler acts on a pool whose scale-downs `protect: true` holds."""
     held = strict.held_pools(facts.site, cluster)
     if not held:
         return

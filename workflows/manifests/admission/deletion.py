@@ -1,4 +1,4 @@
-"""The admission policy of `protect: strict` that rejects deleting a Cluster that has machines.
+"""The admission policy of `protect: true` that rejects deleting a Cluster that has machines.
 
 The gate's policy selects objects by the cluster-name label. A Cluster need not have that label, so it gets a
 separate policy.

@@ -165,7 +165,7 @@ def _hints_table(site: Site, scope: Scope) -> str:
 
 
 def _held_pools_table(site: Site) -> str:
-    """Return Lua that defines the pools whose scale-down `protect: strict` holds, by cluster. Empty if none."""
+    """Return Lua that defines the pools whose scale-down `protect: true` holds, by cluster. Empty if none."""
     by_cluster = {f"{cluster.namespace}/{cluster.name}": strict.held_pools(site, cluster) for cluster in site.enforced}
     if not any(by_cluster.values()):
         return ""

@@ -1,4 +1,4 @@
-"""The admission policy of `protect: strict` that rejects deleting a Namespace while it has Machines.
+"""The admission policy of `protect: true` that rejects deleting a Namespace while it has Machines.
 
 Kubernetes deletes a Namespace's Machines directly, so the protection of their Cluster and pools does not keep them.
 

@@ -33,7 +33,7 @@ def policy_spec(  # noqa: PLR0913 - each exception to the policy is one argument
     """Return the spec of the ValidatingAdmissionPolicy for one namespace's gated clusters.
 
     `exempt` lists the pools that need no permit, as CLUSTER/control-plane or CLUSTER/workers/NAME.
-    `holds_scale_downs` says whether `protect: strict` holds the scale-downs of any pool. `core_user` is the user name
+    `holds_scale_downs` says whether `protect: true` holds the scale-downs of any pool. `core_user` is the user name
     of Cluster API's core controller, if it is not the usual one.
 
     The selectors for the clusters and for the Namespace's opt-out label must be on the policy itself, not only on its

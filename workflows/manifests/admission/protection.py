@@ -1,7 +1,7 @@
 """The admission policies of `protect: true`, which reject deleting a pool that has machines, and large scale-downs.
 
 For example, with a budget of one, a pool of five machines may be scaled to four. Scaling it to three is rejected until
-the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`. `protect: strict` has its own
+the fifth machine is gone, unless the pool is exempt or an operator has run `gate open`. `protect: true` has its own
 limit for the pools whose scale-down it holds.
 
 The main policy also rejects a new taint that would evict the pods of all of a pool's Nodes at once.
@@ -200,7 +200,7 @@ def policy_spec(
     """Return the spec of the policy that protects these clusters' pools from deletion and large scale-downs.
 
     `core_user` is the user name of the Cluster API core controller, from the config key `clusterApiUser`.
-    `holds_scale_downs` says whether `protect: strict` holds the scale-downs of any of the pools.
+    `holds_scale_downs` says whether `protect: true` holds the scale-downs of any of the pools.
     """
     control_planes = [kind.plural for kind in KINDS.values()]
     rules = [
@@ -267,7 +267,7 @@ def scale_binding_spec(namespace: str) -> Manifest:
 
 
 def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_downs: bool) -> Iterator[Manifest]:
-    """Yield the validations that limit a scale-down. `holds_scale_downs` adds the limit of `protect: strict`."""
+    """Yield the validations that limit a scale-down. `holds_scale_downs` adds the limit of `protect: true`."""
     pool = _embed("variables.pools[0].replace('/', ' ')")
     machines = _embed("variables.machines")
     cause_start = f"{pool} has {machines} machines, and scaling it to {_embed('variables.after')} removes more than"
@@ -275,7 +275,7 @@ def _scale_down_validations(run_namespace: str, namespace: str, *, holds_scale_d
     if holds_scale_downs:  # first, because the API server reports only the first rejection
         submit = policy.submit_command(run_namespace, namespace, _CLUSTER_TEXT, Scope.WORKERS)
         cause = (
-            f"{cause_start} {_embed('variables.step')} at once (protect: strict). "
+            f"{cause_start} {_embed('variables.step')} at once (protect: true). "
             f"Scale down in steps, and after each one let a run remove its machines ({submit})"
         )
         yield _validation(_HELD_SCALE_DOWN_RULE, cause, run_namespace, namespace, pool=_POOL_TEXT)

@@ -187,7 +187,7 @@ OR_IS_EXEMPT = """\
 """The clause that is appended to the variable `open`. `exempt` lists CLUSTER/control-plane and CLUSTER/workers/NAME."""
 
 IS_SCALE_DOWN_HELD = f"""\
-// With protect: strict, a scale-down of this MachineDeployment needs a permit.
+// With protect: true, a scale-down of this MachineDeployment needs a permit.
 [params.metadata.?annotations[?'{HELD_POOLS_ANNOTATION}'].orValue('').split(',')].exists(held,
   variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
     .exists(name, name in held || '*' in held && !(('!' + name) in held)))"""
@@ -197,4 +197,4 @@ OR_SCALES_DOWN = """\
 // So does plain scaling of a held pool, unless the MachineSet reports that the replicas have no Machine.
 || variables.held && variables.replicas < oldObject.spec.?replicas.orValue(0)
 && variables.replicas < oldObject.?status.?replicas.orValue(variables.replicas + 1)"""
-"""The clause that `protect: strict` appends to the variable `removesWorker`."""
+"""The clause that `protect: true` appends to the variable `removesWorker`."""

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from guards.shared.durations import parse_duration
-from guards.shared.naming import RUN_DEADLINE
+from guards.shared.naming import RUN_DEADLINE, TALOS_SECRET
 from workflows.site.sections.forms import (
     BUS_VERSION,
     DIGEST,
@@ -123,7 +123,7 @@ class Remediation(ConfigSection):
     """Allow runs to reboot a stuck machine. With the parameter `remediate: reboot-delete`, they also delete it if it
     stays stuck.
     """
-    talos_secret: Name = "capi-rollout-talos"  # noqa: S105 - the name of a Secret
+    talos_secret: Name = TALOS_SECRET
     """Name of a Secret in `argo.namespace` whose key `<namespace>.<cluster>` holds a talosconfig with the role
     `os:operator`, used to reboot stuck machines and, with `hosts.rebootFreed`, freed hosts. `submit --replace`
     needs it for a control-plane machine.

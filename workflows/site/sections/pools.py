@@ -92,7 +92,7 @@ class Pool(ConfigSection):
     """
 
     name: Name
-    """Name of the TalosControlPlane or MachineDeployment."""
+    """Name of the MachineDeployment."""
     replicas: Annotated[int, Field(ge=1, le=1000)] | None = None
     """Number of machines in the pool. Required if the cluster sets `overlay`."""
     version: Version | None = None
@@ -121,6 +121,8 @@ class Pool(ConfigSection):
 class ControlPlane(Pool):
     """The config of a cluster's control plane."""
 
+    name: Name
+    """Name of the control plane, such as a TalosControlPlane."""
     replicas: Annotated[int, Field(ge=3, le=9)] | None = None
     """Number of control-plane machines.
 

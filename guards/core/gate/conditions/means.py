@@ -45,8 +45,6 @@ from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
 from guards.shared.runs import RunKind
 
-STORE_CREDENTIAL = "store an os:operator talosconfig for the cluster (docs/hosts.md#the-credential)"
-
 
 @dataclass(frozen=True, slots=True)
 class Means:
@@ -232,7 +230,8 @@ def _go_ahead_refusals(poll: Poll, means: Means) -> Iterator[Finding]:
         yield _refusal(f"replicas is {pool.replicas}, so etcd has no quorum without {machine.name}", scale_up)
     elif problem := poll.snapshot.talos_access_problem:
         yield _refusal(
-            f"etcd cannot be asked whether it can lose {machine.name}: {problem}", safe_remedy(STORE_CREDENTIAL)
+            f"etcd cannot be asked whether it can lose {machine.name}: {problem}",
+            commands.store_talosconfig_remedy(poll.parameters),
         )
 
 

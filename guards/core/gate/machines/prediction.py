@@ -146,7 +146,7 @@ def _find_gated_scale_down(poll: Poll, pool: Pool) -> tuple[MachineSet, int] | N
     None if there is none, or if such a write needs no permit. For the current MachineSet, this follows Cluster
     API's `reconcileNewMachineSet`.
 
-    With `protect: strict`, such a scale-down is gated: it needs a permit, just as a step of a rollout does.
+    With `protect: true`, such a scale-down is gated: it needs a permit, just as a step of a rollout does.
     """
     if not scale_down_needs_permit(poll.snapshot, pool):
         return None

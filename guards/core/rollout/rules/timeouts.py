@@ -26,12 +26,12 @@ from guards.core.rollout.tracking.progress import (
     scopes_to_await,
 )
 from guards.core.rollout.tracking.updates import in_place_findings
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, collect_remedies
 from guards.core.wording.commands import inspect_machines_remedy, submit
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import suggest_rerun
+from guards.shared.messages.remedies import Risk, suggest_rerun
 
 
 def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Finding, ...]:
@@ -73,8 +73,7 @@ def _stall_causes(
 
     last_event = f"{progress.description} at {progress.at:%H:%M:%S} UTC"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
-    suggestions = suggest_remedies(poll) or (inspect_machines_remedy(poll),)
-    stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggestions, gist=gist)
+    stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggest_remedies(poll), gist=gist)
     unavailable = summarize_unavailable(machine for machine in poll.snapshot.machines if machine.scope in scopes)
     if unavailable and not pauses and not loops:
         stalled = replace(stalled, summary=f"no progress for {format_duration(limit)}, because {unavailable}")
@@ -84,6 +83,8 @@ def _stall_causes(
     acknowledged_poll = replace(poll, parameters=parameters)
     details = (*report_gate_state(acknowledged_poll), *deletion_findings(poll), *in_place_findings(poll))
     explanations = [finding for finding in details if finding.rule != "deadlock"]
+    if not stalled.remedies and not any(remedy.loss is Risk.NOTHING for remedy in collect_remedies(explanations)):
+        stalled = replace(stalled, remedies=(inspect_machines_remedy(poll),))
     return (stalled, *explanations)
 
 

@@ -134,7 +134,9 @@ def test_poll_tolerates_a_missing_control_plane_but_raises_not_found_for_a_missi
     del eye.cluster.objects[1]
     assert [pool.kind for pool in eye.poll().pools] == ["MachineDeployment"]
     del eye.cluster.objects[0]
-    with pytest.raises(NotFound, match=r"^homelab; next: list the Clusters: kubectl get clusters.cluster.x-k8s.io -A$"):
+    with pytest.raises(
+        NotFound, match=r"^homelab\. Next: list the Clusters: kubectl get clusters.cluster.x-k8s.io -A$"
+    ):
         eye.poll()
 
 

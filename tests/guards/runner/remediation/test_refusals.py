@@ -145,7 +145,7 @@ def test_run_without_a_talos_credential_reboots_nothing_and_logs_why_it_only_mon
     from guards.talos.ports import NoCredential
 
     bench = Bench().roll()
-    bench.talos.credential_error = NoCredential("no key default.homelab in /var/run/capi-rollout/talos")
+    bench.talos.credential_error = NoCredential("the Talos Secret has no key default.homelab")
     hang_at_birth(bench, WORKER, heals=True)
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.TIMED_OUT, 0)

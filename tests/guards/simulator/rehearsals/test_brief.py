@@ -5,8 +5,9 @@ from io import StringIO
 import pytest
 from rich.console import Console
 
+from guards.shared.messages.layout import is_command_line
 from guards.simulator.rehearsals.scenarios import SCENARIOS
-from tests.guards.simulator.rehearsals.played import by_default, played
+from tests.guards.simulator.rehearsals.played import assert_readable, by_default, played
 from workflows.rehearse.rehearsal import READY, Frame, ServerSlot, peak_unavailable
 from workflows.rehearse.show import MAX_WIDTH, animate_summary, render_summary, render_table
 
@@ -27,7 +28,14 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(play, name: str) -> None:
     lines = render_summary(play(name)).splitlines()
     assert len(lines) <= 35
-    assert [line for line in lines if len(line) > MAX_WIDTH and not line.startswith("    kubectl ")] == []
+    assert [line for line in lines if len(line) > MAX_WIDTH and not is_command_line(line)] == []
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
+def test_failure_of_every_scenario_can_be_read_at_a_glance(play, name: str) -> None:
+    assert_readable(play(name))
 
 
 @pytest.mark.thorough
@@ -68,7 +76,7 @@ def test_rehearse_table_fits_in_a_terminal_of_sixty_columns() -> None:
 @pytest.mark.thorough
 def test_rehearse_prints_the_kubectl_command_to_pause_the_rollout_on_its_own_line() -> None:
     pool = "taloscontrolplanes.controlplane.cluster.x-k8s.io homelab-cp"
-    brake = f"    kubectl -n default annotate {pool} cluster.x-k8s.io/paused=true"
+    brake = f"      kubectl -n default annotate {pool} cluster.x-k8s.io/paused=true"
     assert f"{brake} --field-manager=flux-client-side-apply" in render_summary(played("too-late-nodes")).splitlines()
 
 

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from guards.shared.messages.layout import is_command_line
 from guards.shared.messages.rules import QUORUM_RULES, REMEDIATION_RULES, RULES
 from guards.simulator.rehearsals.catalogue import FAULTS
-from tests.guards.simulator.rehearsals.played import story
+from tests.guards.simulator.rehearsals.played import assert_readable, story
 from tests.support.simulator.rehearsals import NOT_PLAYED
 from workflows.rehearse.own import FAULTS_BY_RULE
 from workflows.rehearse.show import MAX_WIDTH, format_timeline, render_summary
@@ -52,7 +53,8 @@ def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scen
     withheld = "remediation deferred" if rule == "R-withheld" else "not remediated"
     told = [line.text for line in played.lines if f"[{rule}]" in line.text and withheld in line.text]
     assert told, format_timeline(played)
-    prose = [line for line in render_summary(played).splitlines() if not line.startswith("    kubectl ")]
+    assert_readable(played)
+    prose = [line for line in render_summary(played).splitlines() if not is_command_line(line)]
     assert [line for line in prose if len(line) > MAX_WIDTH] == []
 
 
@@ -62,6 +64,7 @@ def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_defi
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected_exit_code, format_timeline(played)
     assert f"[{fault.rule}]" in format_timeline(played) or not fault.rule
+    assert_readable(played)
 
 
 @pytest.mark.thorough

@@ -1,4 +1,4 @@
-"""Tests of `protect: strict` with the real controllers."""
+"""Tests of `protect: true` with the real controllers."""
 
 import json
 
@@ -56,7 +56,7 @@ def test_scale_downs_of_a_topology_do_not_add_up(new_lab: NewLab, settings: Obje
     scale(1)
     wait_for("the first step", lambda: replicas() == 1, 60, 1)
     scale(0)
-    wait_for("the rejection", lambda: "protect: strict" in lab.kubectl("get", "cluster", CLUSTER, "-o", "json"), 60, 1)
+    wait_for("the rejection", lambda: "protect: true" in lab.kubectl("get", "cluster", CLUSTER, "-o", "json"), 60, 1)
     lab.assert_held(10)
     assert (replicas(), lab.seen.departures) == (1, [])
 

@@ -1,4 +1,4 @@
-"""The policy of `protect: strict` that keeps a Namespace while it has Machines, on a real API server."""
+"""The policy of `protect: true` that keeps a Namespace while it has Machines, on a real API server."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack

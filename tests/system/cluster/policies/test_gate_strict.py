@@ -76,7 +76,7 @@ def test_step_of_a_held_pool_is_limited_to_what_a_run_can_permit(
     gate: Gate, subresource: str, target: str, replicas: int, status: Object, rejected: bool
 ) -> None:
     case = Case(target + subresource, to(replicas), status)
-    until(lambda: case.play(gate), "removes more than 1 at once (protect: strict)" if rejected else 200)
+    until(lambda: case.play(gate), "removes more than 1 at once (protect: true)" if rejected else 200)
 
 
 @pytest.mark.parametrize(

@@ -92,7 +92,7 @@ def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edite
 @pytest.mark.parametrize(
     ("commits", "code", "said"),
     [
-        ("gone..", 2, "there is no commit gone in this repository. Next: git log"),
+        ("gone..", 2, "there is no commit gone in this repository\nNext:\n      git log"),
         ("HEAD..", 0, ""),
         ("--output=x", 2, "there is no commit --output=x"),
     ],

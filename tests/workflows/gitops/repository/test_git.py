@@ -49,7 +49,7 @@ def test_shallow_clone_without_merge_base_exits_2_and_suggests_unshallow(
     git(tmp_path, "clone", "-q", "--depth", "1", "--no-single-branch", f"file://{parted}", "shallow")
     result = run(tmp_path / "shallow", monkeypatch, "--since", "origin/main")
     assert result.exit_code == 2
-    assert "Next: git fetch --unshallow" in result.stderr
+    assert "Next:\n      git fetch --unshallow" in result.stderr
 
 
 @pytest.mark.thorough
@@ -76,7 +76,7 @@ def test_partial_clone_with_missing_blobs_exits_2_and_suggests_a_fetch_instead_o
     written(tmp_path / "part", {"lab/all.yaml": OTHER_DISK})
     result = run(tmp_path / "part", monkeypatch, "--since", "HEAD~1")
     assert result.exit_code == 2
-    assert "Next: git fetch --refetch --no-filter" in result.stderr
+    assert "Next:\n      git fetch --refetch --no-filter" in result.stderr
     git(tmp_path / "part", "fetch", "-q", "--refetch", "--no-filter")
     assert run(tmp_path / "part", monkeypatch, "--since", "HEAD~1").exit_code == 3
 
@@ -177,7 +177,7 @@ def test_verify_exits_2_if_the_since_option_is_not_a_commit(parted: Path, monkey
     for name in ("main..feature", "^main", "HEAD:lab", "--all", "@{u}"):
         result = run(parted, monkeypatch, f"--since={name}")
         assert result.exit_code == 2, name
-        assert "Next: git " in result.stderr, name
+        assert "Next:\n      git " in result.stderr, name
 
 
 @pytest.mark.thorough
@@ -190,7 +190,7 @@ def test_verify_suggests_setting_git_safe_directory_if_another_user_owns_the_rep
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     result = run(tree, monkeypatch, "--since", "HEAD")
     assert result.exit_code == 2
-    command = result.stderr.rpartition("Next: ")[2].strip()
+    command = result.stderr.rpartition("Next:")[2].strip()
     assert command.startswith("git config --global --add safe.directory ")
     (tmp_path / "home").mkdir()
     subprocess.run(["bash", "-c", command], env=os.environ, check=True)

@@ -66,7 +66,7 @@ def test_unreadable_kubeconfig_error_includes_os_error() -> None:
     [
         ("", None, "no current-context (contexts: none). Next: pass --context NAME"),
         ("null, {}, {name: b}, {name: a}", None, "no current-context (contexts: a, b). Next: pass --context NAME"),
-        ("", "prod", "no context 'prod'; Next: kubectl config get-contexts"),
+        ("", "prod", "no context 'prod'. Next: kubectl config get-contexts"),
         ("{name: home}, {name: edge}", "prod",
          "no context 'prod'; did you mean 'edge'? Next: kubectl config get-contexts"),
         ("{name: edge}, {name: production}", "prod-eu",

@@ -53,7 +53,7 @@ def test_a_rotated_token_is_read_after_a_minute_and_on_401(tmp_path: Path) -> No
     assert found.get_auth_header() == "Bearer three"
     service_account(account, "")
     found.reload_credentials()
-    with pytest.raises(NotConfigured, match="token: is empty"):
+    with pytest.raises(NotConfigured, match="token of the pod's ServiceAccount: is empty"):
         found.get_auth_header()
 
 
@@ -67,7 +67,7 @@ def test_missing_token_or_ca_file_is_named_in_error(
     monkeypatch.setenv("HOME", str(tmp_path))
     account = service_account(tmp_path / "sa")
     (account / file).unlink()
-    sentence = f"{account}/{file}: No such file or directory, expected {expected}. Next: kubectl describe pod"
+    sentence = f"{file} of the pod's ServiceAccount: No such file or directory, expected {expected}. Next: check"
     with pytest.raises(NotConfigured) as error:
         connect(None, None, POD, account)
     assert str(error.value).startswith(sentence)
@@ -75,5 +75,5 @@ def test_missing_token_or_ca_file_is_named_in_error(
 
 def test_token_with_invalid_characters_raises_an_error_that_does_not_reveal_the_token(tmp_path: Path) -> None:
     account = service_account(tmp_path / "sa", "two\nlines")
-    with pytest.raises(NotConfigured, match=f"^{account}/token: the token contains invalid characters"):
+    with pytest.raises(NotConfigured, match=r"^the pod's ServiceAccount: the token contains invalid characters"):
         connect(None, None, POD, account)

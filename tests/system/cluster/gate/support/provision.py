@@ -183,7 +183,7 @@ def _remove(management: Management, namespace: str) -> None:
     """Delete the Cluster, then the gate and the namespace; this order proves that deleting a
     Cluster needs no permit.
     """
-    for cluster in management.list("clusters", namespace):  # for `protect: strict`
+    for cluster in management.list("clusters", namespace):  # for `protect: true`
         head = cluster["metadata"]
         management.run("sh", "-c", deletion.allow_deletion_command(namespace, head["name"], head["uid"]), check=False)
     # The controllers here have no ServiceAccounts, so `protect` would reject their deletion of the pools.
