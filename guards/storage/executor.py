@@ -102,7 +102,7 @@ def retry[T](context: StepContext, monotonic: Callable[[], float], attempt: Call
         except Forbidden as error:
             denials += 1
             connect = cli_hint("connect", context.hook_values["cluster"], context.hook_values["namespace"])
-            refusal = Refused(f"{error}; next: {connect}", final=denials >= _MAX_DENIALS)
+            refusal = Refused(str(error), final=denials >= _MAX_DENIALS, command=connect)
         except KubeError as error:
             denials = 0
             refusal = Refused(str(error))

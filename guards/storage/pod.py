@@ -33,7 +33,7 @@ from guards.shared.argo.hooks import HOOK_INPUTS, SKIP_COMMAND_INPUT, STORAGE_EN
 from guards.shared.check_specs import SECRETS_FOLDER
 from guards.shared.messages.cli_hints import INSTALL_HINT
 from guards.shared.messages.refusal import REFUSAL_OUTPUT, Refusal, encode_refusal
-from guards.shared.messages.remedies import in_workload_cluster
+from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
 from guards.shared.messages.text import printable
 from guards.shared.storage import ACCESS_ARGUMENT, TRIAL_ARGUMENT, WORKFLOW_ENV_VAR, StorageEntry, parse_storage
 from guards.storage.step_runner import StepRunner, WorkloadClientFactory, run_storage_trial
@@ -155,8 +155,10 @@ class StepPod:
         else:
             self._report_failure(str(refusal))
 
-        if refusal.remedies:
-            remedies = tuple(remedy if remedy.run else in_workload_cluster(remedy) for remedy in refusal.remedies)
+        remedies = tuple(remedy if remedy.run else in_workload_cluster(remedy) for remedy in refusal.remedies)
+        if refusal.command and not is_trial:
+            remedies = (safe_remedy("fix that", refusal.command),)
+        if remedies:
             self._write_output(encode_refusal(Refusal(refusal.cause, remedies)), REFUSAL_OUTPUT)
         if skip_command := values.get(SKIP_COMMAND_INPUT):
             _log(f"once that is done, skip the afterMachine hooks of {values['machine']}: {skip_command}")

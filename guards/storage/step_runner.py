@@ -23,7 +23,7 @@ from guards.kube.api.endpoint import Connection
 from guards.kube.errors import Forbidden, KubeError
 from guards.shared.argo.hooks import Phase
 from guards.shared.argo.trials import NODES_INPUT
-from guards.shared.messages.cli_hints import INSTALL_HINT, cli_hint
+from guards.shared.messages.cli_hints import INSTALL_COMMAND, cli_hint
 from guards.shared.naming import talosconfig_key
 from guards.shared.storage import Disks, StorageEntry
 from guards.shared.workload_access import KUBECONFIGS_SECRET, AccessRule, storage_secret_name
@@ -99,7 +99,7 @@ class StepRunner:
     ) -> None:
         self._profile = load_storage_profile(entry)
         if phase not in self._profile.steps:
-            raise Refused(f"{entry.name} has no {phase} step in this image; next: {INSTALL_HINT}")
+            raise Refused(f"{entry.name} has no {phase} step in this image", command=INSTALL_COMMAND)
 
         self._phase = phase
         self._accounts = accounts

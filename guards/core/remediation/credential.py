@@ -13,23 +13,19 @@ _MIN_VALIDITY = timedelta(minutes=10)
 
 
 def unusable_credential_reason(credential: Credential, now: datetime, parameters: Parameters) -> str | None:
-    """Return why the credential must not be used and how to fix that, or None if it is usable."""
+    """Return why the credential must not be used, or None if it is usable."""
     roles = ", ".join(credential.roles) or "no role"
-    issue_command = f"talosctl config new --roles {_OPERATOR_ROLE}"
 
     if _ADMIN_ROLE in credential.roles and not parameters.allow_talos_admin:
-        return (
-            f"the Talos credential has {roles}: os:operator is enough ({issue_command}), or "
-            "submit with --allow-talos-admin"
-        )
+        return f"the Talos credential has {roles}: os:operator is enough, or submit with --allow-talos-admin"
     if _ADMIN_ROLE not in credential.roles and _OPERATOR_ROLE not in credential.roles:
-        return f"the Talos credential has {roles}, a reboot needs {_OPERATOR_ROLE}: {issue_command}"
+        return f"the Talos credential has {roles}, a reboot needs {_OPERATOR_ROLE}"
 
     remaining = credential.not_after - now
     if remaining < _MIN_VALIDITY:
         expiry = f"expires in {format_duration(remaining)}" if remaining > timedelta(0) else "has expired"
         return (
             f"the Talos credential {expiry} ({credential.not_after:%Y-%m-%d %H:%M} UTC), "
-            f"{format_duration(_MIN_VALIDITY)} needed: {issue_command}"
+            f"{format_duration(_MIN_VALIDITY)} needed"
         )
     return None

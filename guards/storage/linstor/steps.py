@@ -68,7 +68,11 @@ def _parse_pool_names(record: StorageRecord) -> list[str]:
     pools = record.get("pools")
     if isinstance(pools, list) and pools and all(isinstance(name, str) for name in pools):
         return pools
-    raise Refused("The record of the LINSTOR node is invalid. Next: check its storage pools by hand", final=True)
+    raise Refused(
+        "The record of the LINSTOR node is invalid",
+        final=True,
+        remedies=[safe_remedy("check the node's storage pools by hand")],
+    )
 
 
 def _require_no_leftover_replicas(state: LinstorState, old_node: str, successor: str) -> None:

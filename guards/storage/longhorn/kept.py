@@ -29,10 +29,9 @@ def require_disks_recovered(state: LonghornState, old: RecordedNode, successor: 
         raise _missing_disks_refusal(state, missing_uuids, cause, mount, _removal_remedy(state, old, missing_uuids))
 
     if plan_node_removal(state, old):
-        raise Refused(
-            f"The disks of Longhorn Node {old.node} have moved, and it is left over. Next: "
-            + format_changes(state.namespace, changes.retire_node(state.nodes[old.node]))
-        )
+        command = format_changes(state.namespace, changes.retire_node(state.nodes[old.node]))
+        remove = safe_remedy(f"remove Longhorn Node {old.node}", command)
+        raise Refused(f"The disks of Longhorn Node {old.node} have moved, and it is left over", remedies=[remove])
 
 
 def _require_inheritance(state: LonghornState, old: RecordedNode, node: Node, missing_uuids: list[str]) -> None:

@@ -9,6 +9,7 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
 from guards.kube.ports import Object
+from guards.shared.messages.remedies import safe_remedy
 from guards.storage.longhorn.state import Node
 from guards.storage.steps import Refused, StorageRecord
 
@@ -71,5 +72,7 @@ def parse_record(record: StorageRecord) -> RecordedNode:
         return RecordedNode.model_validate(record)
     except ValidationError as error:
         field = ".".join(map(str, error.errors()[0]["loc"]))
-        message = f"The record of the Longhorn Node is invalid at {field}. Next: replace its disks by hand"
-        raise Refused(message, final=True) from None
+        message = f"The record of the Longhorn Node is invalid at {field}"
+        raise Refused(
+            message, final=True, remedies=[safe_remedy("replace the Longhorn Node's disks by hand")]
+        ) from None

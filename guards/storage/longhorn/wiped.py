@@ -20,7 +20,7 @@ if both Longhorn and Kubernetes say that the Kubernetes Node was deleted. A disk
 from collections.abc import Iterable
 
 from guards.kube.ports import Object
-from guards.shared.messages.remedies import Remedy, inspection_remedy
+from guards.shared.messages.remedies import Remedy, inspection_remedy, safe_remedy
 from guards.storage.longhorn import changes
 from guards.storage.longhorn.changes import (
     Change,
@@ -68,7 +68,8 @@ def require_live_node(state: LonghornState, name: str) -> Node:
     if node is None or not state.is_node_live(node):
         raise Refused(
             f"Longhorn has no current status of Node {name}: its kubelet must be running, and its manager must have "
-            f"been Ready for {MANAGER_SETTLE_TIME.seconds}s. Next: {_list_managers_command(state)}"
+            f"been Ready for {MANAGER_SETTLE_TIME.seconds}s",
+            remedies=[inspection_remedy("check Longhorn's managers", _list_managers_command(state))],
         )
     return node
 
@@ -93,8 +94,10 @@ def _plan_inheritance(state: LonghornState, recorded: RecordedNode, node: Node) 
         if disk.path in recorded_paths and not disk.uuid:  # it may yet turn out to be a disk that survived
             raise Refused(
                 f"Longhorn cannot read disk {disk.path} of Node {node.name}: "
-                f"{disk.ready_condition.message or 'no status yet'}. "
-                f"Next: mount it, or change it with {_edit_command(state, node)}"
+                f"{disk.ready_condition.message or 'no status yet'}",
+                remedies=[
+                    safe_remedy(f"mount {disk.path} on Node {node.name}, or change it", _edit_command(state, node))
+                ],
             )
     return None
 
@@ -110,8 +113,11 @@ def _is_disk_dead(state: LonghornState, uuid: str) -> bool:
         if not disk.is_wiped:
             raise Refused(
                 f"Disk {disk.path} ({uuid}) of Longhorn Node {node.name} is neither back nor reported as wiped: "
-                f"{disk.ready_condition.message or 'no status'}. Next: mount it, "
-                f"or remove it with {_edit_command(state, node)}"
+                f"{disk.ready_condition.message or 'no status'}",
+                remedies=[
+                    safe_remedy(f"mount {disk.path} on Node {node.name}"),
+                    Remedy(f"if its data exists elsewhere, remove disk {disk.path}", _edit_command(state, node)),
+                ],
             )
     return True
 
@@ -122,8 +128,8 @@ def _plan_replica_deletions(state: LonghornState, dead_uuids: set[str]) -> list[
     to_delete = [replica for replica in lost_replicas if not replica.is_deleting]
     if running := [replica.name for replica in to_delete if replica.running]:
         raise Refused(
-            f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone. "
-            f"Next: {kubectl_command(state.namespace, 'describe', 'replicas', *running)}"
+            f"Longhorn reports the replicas {', '.join(running)} as running, although their disk is gone",
+            remedies=[_describe_remedy(state, "replicas", *running)],
         )
 
     if volumes := state.volumes_without_copy(to_delete):
@@ -136,8 +142,8 @@ def _plan_replica_deletions(state: LonghornState, dead_uuids: set[str]) -> list[
     if lost_replicas and not to_delete:  # the next stage removes their disks, which must be empty by then
         names = [replica.name for replica in lost_replicas]
         raise Refused(
-            f"Longhorn is still deleting the replicas {', '.join(names)}. "
-            f"Next: {kubectl_command(state.namespace, 'describe', 'replicas', *names)}"
+            f"Longhorn is still deleting the replicas {', '.join(names)}",
+            remedies=[_describe_remedy(state, "replicas", *names)],
         )
     return [changes.delete_replica(replica) for replica in to_delete]
 
@@ -182,16 +188,23 @@ def plan_node_removal(state: LonghornState, recorded: RecordedNode) -> list[Chan
     if node is None or node.uid != recorded.uid or node.name in state.kubernetes_node_names:
         return []
     if not state.is_node_deleted(node):
-        raise Refused(f"Longhorn has not noticed that Node {node.name} is gone. Next: {_list_managers_command(state)}")
+        raise Refused(
+            f"Longhorn has not noticed that Node {node.name} is gone",
+            remedies=[inspection_remedy("check Longhorn's managers", _list_managers_command(state))],
+        )
     _require_synced(state, node)
 
     unrecorded_disks = [disk.path for disk in node.disks if disk.uuid and disk.uuid not in recorded.disks_by_uuid]
     replica_names = [replica.name for replica in state.replicas if replica.node_name == node.name]
     if unrecorded_disks or replica_names:
         raise Refused(
-            f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replica_names)}. "
-            "Next: if their data exists elsewhere, delete the Node's replicas, and run: "
-            + format_changes(state.namespace, changes.retire_node(node))
+            f"Longhorn Node {node.name} is gone, but still has {', '.join(unrecorded_disks + replica_names)}",
+            remedies=[
+                Remedy(
+                    f"if their data exists elsewhere, delete the replicas of Node {node.name}, and remove it",
+                    format_changes(state.namespace, changes.retire_node(node)),
+                )
+            ],
         )
 
     # Longhorn tries to delete such a Node by itself, but gives up once its own webhook has refused three times.
@@ -211,8 +224,13 @@ def _require_safe_formatting(state: LonghornState, patch: Patch, added_specs: It
     if ambiguous:
         raise Refused(
             f"Longhorn would format {', '.join(ambiguous)} on Node {patch.node.name}, "
-            "and only a path in /dev/disk/by-id identifies a device. "
-            f"Next: check or correct the path, and run: {format_change(state.namespace, patch)}"
+            "and only a path in /dev/disk/by-id identifies a device",
+            remedies=[
+                Remedy(
+                    f"check or correct the path, and add the disk to Node {patch.node.name}, which formats it",
+                    format_change(state.namespace, patch),
+                )
+            ],
         )
 
 
@@ -222,13 +240,19 @@ def _require_synced(state: LonghornState, node: Node) -> None:
         return
     if state.is_node_deleted(node):
         raise Refused(
-            f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed. "
-            f"Next: {_sync_status_command(state, node)}"
+            f"The disks of Longhorn Node {node.name} changed too late for it to read them, so it cannot be removed",
+            remedies=[
+                safe_remedy(f"update the status of Longhorn Node {node.name}", _sync_status_command(state, node))
+            ],
         )
     raise Refused(
-        f"Longhorn has not read the changed disks of Node {node.name} yet. "
-        f"Next: {kubectl_command(state.namespace, 'describe', 'nodes', node.name)}"
+        f"Longhorn has not read the changed disks of Node {node.name} yet",
+        remedies=[_describe_remedy(state, "nodes", node.name)],
     )
+
+
+def _describe_remedy(state: LonghornState, plural: str, *names: str) -> Remedy:
+    return inspection_remedy(f"check {', '.join(names)}", kubectl_command(state.namespace, "describe", plural, *names))
 
 
 def _sync_status_command(state: LonghornState, node: Node) -> str:

@@ -130,7 +130,8 @@ def read_osd_map(toolbox: Toolbox, fsid: str) -> OsdMap:
     if current_map.fsid != fsid:
         raise Refused(
             f"the toolbox in {toolbox.namespace} reaches Ceph cluster {current_map.fsid}, but the OSDs were recorded "
-            f"in {fsid}. Next: compare {toolbox.format_command('fsid')} with the CephCluster's status",
+            f"in {fsid}",
+            remedies=[toolbox.inspection("fsid", "compare the toolbox's cluster with the CephCluster's status")],
             final=True,
         )
     return current_map

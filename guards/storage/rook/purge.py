@@ -12,6 +12,7 @@ return actions for the caller to apply.
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.rook.evidence import Osd, OsdMap, find_other_down_osds, find_removal_risk, format_osds, read_osd_map
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
@@ -43,12 +44,11 @@ def plan_purges(
     if running_osds := [osd for osd in osds if osd.is_up or osd.uuid in running_uuids]:
         cause = f"{refusal_prefix}: {format_osds(running_osds)} is running, so its disk survived"
         if context.entry.disks is Disks.KEPT:  # it has not answered yet
-            raise Refused(f"{cause}. Next: run {toolbox.format_command('osd tree')}")
-        raise Refused(f"{cause}. Next: purge the others by hand; if replacements keep the disks, set `disks: kept`")
+            raise Refused(cause, remedies=[toolbox.inspection("osd tree", "check the OSDs")])
+        keep = safe_remedy("if replacements keep the disks, set `disks: kept`")
+        raise Refused(cause, remedies=[keep, Remedy("purge the machine's other OSDs by hand")])
     if cause := find_removal_risk(toolbox, osd_map, leaving_osd_uuids(context, recorded), context.sleep):
-        raise Refused(
-            f"{refusal_prefix}: {cause}. Next: repair Ceph, starting with {toolbox.format_command('health detail')}"
-        )
+        raise Refused(f"{refusal_prefix}: {cause}", remedies=[toolbox.inspection("health detail", "repair Ceph")])
 
     # An OSD on a PersistentVolumeClaim is left to the user, who is told so once all the others are purged.
     pvc_backed_uuids = {deployment.uuid for deployment in deployments if deployment.is_pvc_backed}
@@ -56,8 +56,13 @@ def plan_purges(
     if not purgeable:
         numbers = ",".join(str(osd.number) for osd in osds)
         raise Refused(
-            f"{refusal_prefix}: its claim must go too, and the step deletes none. Next: run `kubectl rook-ceph -n "
-            f"{toolbox.namespace} rook purge-osd {numbers} --force`"
+            f"{refusal_prefix}: its claim must go too, and the step deletes none",
+            remedies=[
+                Remedy(
+                    f"purge OSD {numbers} with its claim",
+                    f"kubectl rook-ceph -n {toolbox.namespace} rook purge-osd {numbers} --force",
+                )
+            ],
         )
     return [
         StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, context, toolbox, recorded, osd))
@@ -81,7 +86,10 @@ def _purge(context: StepContext, toolbox: Toolbox, recorded: RecordedOsds, osd: 
     current_numbers = [match.number for match in osd_map.find_osds([osd.uuid])]
     has_lost_number = current_numbers != [osd.number]
     if has_lost_number or find_other_down_osds(osd_map, leaving_osd_uuids(context, recorded)):
-        raise Refused(f"{osd} not purged: Ceph's OSDs changed just now. Next: run {toolbox.format_command('osd tree')}")
+        raise Refused(
+            f"{osd} not purged: Ceph's OSDs changed just now",
+            remedies=[toolbox.inspection("osd tree", "check the OSDs")],
+        )
 
     for crash_id in crash_ids:
         toolbox.run("crash", "archive", crash_id)

@@ -22,6 +22,7 @@ from guards.kube.fields import get_metadata_map, get_str
 from guards.kube.ports import Object
 from guards.shared.argo.hooks import DATA_ELSEWHERE_INPUT
 from guards.shared.messages.cli_hints import CEPH_CLUSTERS
+from guards.shared.messages.remedies import inspection_remedy, safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.capacity import Capacity
 from guards.storage.rook import noout, operator, purge, successor
@@ -61,7 +62,8 @@ def record(call: StepContext) -> StorageRecord:
         raise Refused(
             f"the OSDs of Node {node_name} cannot be identified: "
             f"{namespace} needs one CephCluster with status.ceph.fsid, "
-            f"and ROOK_OSD_UUID in each OSD's Deployment. Next: run `kubectl -n {namespace} describe {CEPH_CLUSTERS}`"
+            "and ROOK_OSD_UUID in each OSD's Deployment",
+            remedies=[inspection_remedy("check the CephCluster", f"kubectl -n {namespace} describe {CEPH_CLUSTERS}")],
         )
 
     hosts = {deployment.crush_host for deployment in local_deployments}
@@ -94,8 +96,8 @@ def prepare(call: StepContext, record: StorageRecord) -> list[StorageAction]:
     needs_evidence = not is_kept or (is_in_doubt and any(osd.is_up for osd in own_osds))
     if needs_evidence and (cause := find_removal_risk(toolbox, osd_map, leaving_uuids, call.sleep)):
         raise Refused(
-            f"Node {call.hook_values['node']} must not be {'removed' if is_kept else 'wiped'}: {cause}. "
-            f"Next: run {toolbox.format_command('health detail')}; every pool needs min_size copies on other hosts"
+            f"Node {call.hook_values['node']} must not be {'removed' if is_kept else 'wiped'}: {cause}",
+            remedies=[toolbox.inspection("health detail", "check that every pool has min_size copies on other hosts")],
         )
     return noout.plan_set_noout(toolbox, osd_map, recorded.osds) if is_kept else []
 
@@ -199,4 +201,6 @@ def _parse_record(record: StorageRecord) -> RecordedOsds:
     try:
         return TypeAdapter(RecordedOsds).validate_python(record)
     except ValidationError as error:
-        raise Refused("the record names no OSDs. Next: handle this machine's OSDs by hand", final=True) from error
+        raise Refused(
+            "the record names no OSDs", final=True, remedies=[safe_remedy("handle this machine's OSDs by hand")]
+        ) from error

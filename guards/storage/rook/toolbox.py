@@ -11,6 +11,7 @@ from typing import Any
 
 from guards.kube.api.clock import monotonic_seconds
 from guards.kube.ports import Object
+from guards.shared.messages.remedies import Remedy, inspection_remedy
 from guards.shared.messages.text import printable
 from guards.storage.rook.objects import TOOLBOX_SELECTOR, ceph_command
 from guards.storage.rook.pod_exec import CommandResult, Container, exec_in_container
@@ -74,17 +75,19 @@ class Toolbox:
         result = self._run(command, _COMMAND_TIMEOUT_SECONDS + _RESULT_MARGIN_SECONDS)
 
         subject = f"`ceph {' '.join(arguments)}` in {self.namespace}"
-        hint = f"Next: run {self.format_command('health detail')}"
+        check = [self.inspection("health detail", "check Ceph's health")]
         if result.exit_code in _TIMEOUT_EXIT_CODES:
-            raise Refused(f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer. {hint}")
+            raise Refused(
+                f"{subject} did not finish in time: the toolbox is slow, or a daemon does not answer", remedies=check
+            )
         if result.exit_code and not partial:
             errors = printable(result.stderr.strip(), _MAX_CEPH_ERROR_LENGTH)
-            raise Refused(f"{subject} ended with {result.exit_code}: {errors}. {hint}")
+            raise Refused(f"{subject} ended with {result.exit_code}: {errors}", remedies=check)
         return result.stdout
 
-    def format_command(self, command: str) -> str:
-        """Return the kubectl command with which a person runs this `ceph` command, quoted for a message."""
-        return f"`{ceph_command(self.namespace, command)}`"
+    def inspection(self, command: str, instruction: str) -> Remedy:
+        """Return the remedy in which a person runs this `ceph` command, which only reads."""
+        return inspection_remedy(instruction, ceph_command(self.namespace, command))
 
 
 def open_toolbox(call: StepContext) -> Toolbox:

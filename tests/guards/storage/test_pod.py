@@ -104,6 +104,8 @@ def test_missing_kubeconfig_fails_before_the_machine_goes_and_names_connect(work
     (workload.folder / secret / KEY).unlink()
     connect = "capi-rollout connect --cluster homelab --cluster-namespace default"
     assert workload.run(verb) == (Exit.REFUSED, f"key {KEY} of Secret {secret} is missing; next: {connect}")
+    refusal = parse_refusal((workload.folder / "outputs/refusal").read_text())
+    assert [remedy.command for remedy in refusal.remedies] == [connect]
 
 
 @pytest.mark.parametrize(("verb", "right"), [("beforeMachine", "list"), (ACCESS_ARGUMENT, "delete")])

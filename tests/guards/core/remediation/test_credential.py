@@ -56,4 +56,4 @@ def test_refusal_of_an_admin_names_the_flag() -> None:
 
 
 def test_unusable_credential_comes_with_the_command_that_issues_another() -> None:
-    assert "talosctl config new --roles os:operator" in why_not("os:reader")
+    assert "a reboot needs os:operator" in why_not("os:reader")

@@ -83,7 +83,7 @@ def test_devices_that_would_be_formatted() -> None:
 
 def test_invalid_record_names_the_field() -> None:
     world = World()
-    assert "at disks.0.uuid." in world.refusal(world.replace() | {"disks": [{}]})
+    assert "at disks.0.uuid;" in world.refusal(world.replace() | {"disks": [{}]})
 
 
 @pytest.mark.parametrize("listed_last", ["w1", "w9"])

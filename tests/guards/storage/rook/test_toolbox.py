@@ -140,7 +140,7 @@ def test_denied_exec_advises_connect_once(status, monkeypatch):
 
 def test_command_runs_under_the_script_that_enforces_its_deadline() -> None:
     run = Mock(side_effect=[CommandResult(0, "1000", ""), CommandResult(16, "", "EBUSY")])
-    with pytest.raises(Refused, match=r"`ceph osd dump` in ceph .* -- ceph health detail`$"):
+    with pytest.raises(Refused, match=r"`ceph osd dump` in ceph .* -- ceph health detail$"):
         Toolbox("ceph", run, lambda: 0).run("osd", "dump")
     assert [call.args for call in run.call_args_list] == [
         (("date", "+%s"), 30),
