@@ -24,15 +24,17 @@ def describe_unfinished_steps(
     parameters: Parameters, replacements: Iterable[Replacement], hosts: Sequence[FreedHost]
 ) -> list[str]:
     """Describe each step that the started replacements still need, such as a host's reboot or a hook."""
-    storage_steps = storage_step_inputs(parameters.storage, {})
     steps = []
     for record in replacements:
-        if record.removal_started_at is None:
-            continue
-        steps.append(describe_unfinished_replacement(record))
-        steps += _describe_pending_reboots(record, hosts)
-        steps += _describe_pending_hooks(record, parameters, storage_steps)
+        if record.removal_started_at:
+            steps += [describe_unfinished_replacement(record), *describe_pending_steps(parameters, record, hosts)]
     return steps
+
+
+def describe_pending_steps(parameters: Parameters, record: Replacement, hosts: Sequence[FreedHost]) -> list[str]:
+    """Describe the reboots and the hooks that a started replacement still needs."""
+    storage_steps = storage_step_inputs(parameters.storage, {})
+    return [*_describe_pending_reboots(record, hosts), *_describe_pending_hooks(record, parameters, storage_steps)]
 
 
 def describe_unfinished_replacement(record: Replacement) -> str:

@@ -159,7 +159,6 @@ def approve(
     """
     from guards.shared.messages.text import printable
     from workflows.gate import approval
-    from workflows.live.insight import format_subject_and_cause
     from workflows.terminal.person import whoami
 
     target = options.resolve_target()
@@ -171,7 +170,7 @@ def approve(
     lines = []
     for wait in situation.poll.run_state.waits:
         if wait.rule == "approval" and wait.key == request.wait_key:
-            lines.append(printable(format_subject_and_cause(wait.finding), _MAX_APPROVAL_TEXT_CHARS))
+            lines.append(printable(wait.finding.cause, _MAX_APPROVAL_TEXT_CHARS))
             break
     lines.append(f"approved spec {request.spec_hash}; the run continues")
     _print_lines(lines)

@@ -21,16 +21,17 @@ from guards.core.gate.plan import all_holds, plan
 from guards.core.model import Pool
 from guards.core.permits import Permit
 from guards.core.poll import Poll
+from guards.core.rollout.tracking.lost_quorum import find_lost_quorum
 from guards.core.verdict import Finding, Wait
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.messages import sentences
+from guards.shared.messages.sentences import format_with_rule
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 from workflows.live.known_waits import predict_waits
 from workflows.live.last_failure import last_failure
 from workflows.live.next_run import predict_refusals
-from workflows.live.notices.quorum import lost_quorum_notices
 from workflows.live.situation import Situation
 
 _GATE_STATE_RULES = ("gate", "override")  # they only say that the gate is down or open, which is no risk of the removal
@@ -84,8 +85,8 @@ def quorum_risks(poll: Poll, pool: Pool, targets: tuple[Permit, ...]) -> Iterato
 def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequence[Removal]) -> Iterator[str]:
     """Yield every reason for which a run would not permit these removals now."""
     poll = situation.poll
-    for notice in lost_quorum_notices(situation):
-        yield f"{notice.what} [{notice.rule}]"
+    if loss := find_lost_quorum(poll):
+        yield format_with_rule(loss.finding)
 
     findings: list[Finding] = []
     for removal in removals:

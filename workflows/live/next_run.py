@@ -7,6 +7,7 @@ if preflight, its first step, would refuse it.
 
 from dataclasses import replace
 
+from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.requests.left_pools import pools_to_resume
 from guards.core.rollout.preflight import find_refusals, preflight
@@ -16,10 +17,19 @@ from guards.core.verdict import Decision, Finding
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.messages.advised_runs import AdvisedRun
-from guards.shared.messages.cli_hints import runs_namespace_flag
+from guards.shared.messages.cli_hints import cli_hint, runs_namespace_flag
 from guards.shared.runs import RunKind
-from workflows.live.insight import cluster_command, namespace_to_name
 from workflows.live.situation import Situation
+
+
+def cluster_command(verb: str, snapshot: Snapshot, *flags: str) -> str:
+    """Return a CLI command line that selects this Cluster explicitly, so that it works without a config file."""
+    return cli_hint(verb, snapshot.cluster.name, _namespace_to_name(snapshot), *flags)
+
+
+def _namespace_to_name(snapshot: Snapshot) -> str:
+    """Return the Cluster's namespace, or "" if it is the default, which needs no flag."""
+    return "" if snapshot.cluster.namespace == "default" else snapshot.cluster.namespace
 
 
 def cli_command(verb: str, situation: Situation, *flags: str) -> str:
@@ -64,7 +74,7 @@ def continuing_run(situation: Situation) -> AdvisedRun:
 
 def _watched_run(situation: Situation) -> AdvisedRun:
     snapshot = situation.poll.snapshot
-    return AdvisedRun(snapshot.cluster.name, namespace_to_name(snapshot), situation.run_namespace, watch=True)
+    return AdvisedRun(snapshot.cluster.name, _namespace_to_name(snapshot), situation.run_namespace, watch=True)
 
 
 def unacknowledged_failures(situation: Situation) -> list[Finding]:

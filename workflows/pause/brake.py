@@ -10,7 +10,7 @@ from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.ports import ManagementCluster
 from workflows.live.gate import exempt_deployment_names
-from workflows.live.insight import cluster_command
+from workflows.live.next_run import cluster_command
 from workflows.pause.pause import pause_pools
 from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.console import print_message

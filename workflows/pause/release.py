@@ -12,7 +12,7 @@ from guards.parameters import BudgetScope, Scope
 from guards.shared.messages.text import printable
 from guards.shared.naming import PAUSED_ANNOTATION
 from workflows.live.gate import are_all_pools_gated
-from workflows.live.insight import cluster_command
+from workflows.live.next_run import cluster_command
 from workflows.pause.pause import PauseAnnotation, read_pause_annotations, remove_pause_annotation
 from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.problem import CommandError

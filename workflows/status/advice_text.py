@@ -3,10 +3,9 @@
 from typing import NamedTuple
 
 from guards.shared.messages.layout import lay_out
-from guards.shared.messages.text import printable
 from workflows.live.hook_log import format_hook_log
 from workflows.live.situation import Situation
-from workflows.status.explain import MAX_DETAIL_LENGTH, Advice, build_advice
+from workflows.status.explain import Advice, build_advice
 
 
 class Explanation(NamedTuple):
@@ -19,7 +18,7 @@ def explain_situation(situation: Situation) -> Explanation:
 
 
 def render_advice(advice: Advice) -> Explanation:
-    details = [printable(line.rstrip("."), MAX_DETAIL_LENGTH) for line in advice.details]
+    details = [line.rstrip(".") for line in advice.details]
     log = format_hook_log(advice.hook_log)
     lines = lay_out(advice.headline, advice.remedies, quoted=log, avoid=advice.avoid, details=details)
     commands = tuple(command for remedy in advice.remedies for command in remedy.commands)

@@ -159,7 +159,7 @@ def explain(
     from workflows.live.last_failure import find_run_with_failed_hook
     from workflows.live.notices.cordons import leftover_cordon_notices
     from workflows.live.notices.runs import read_mutex_notices
-    from workflows.live.notices.storage import blocking_volume_notices, missing_copy_notices
+    from workflows.live.notices.storage import missing_copy_notices, unaccounted_volume_notices
     from workflows.status.advice_text import render_advice
     from workflows.status.explain import build_advice
 
@@ -168,7 +168,7 @@ def explain(
         situation = create_reader(client, target, finds_stray_nodes=True).poll()
         hook_log = read_hook_log(client, situation.run_namespace, find_run_with_failed_hook(situation))
         blocker_notices = tuple(read_mutex_notices(client, situation))
-        blocker_notices += tuple(blocking_volume_notices(client, situation))
+        blocker_notices += tuple(unaccounted_volume_notices(client, situation))
         blocker_notices += tuple(leftover_cordon_notices(client, situation))
         storage_notices = tuple(missing_copy_notices(client, situation))
         advice = build_advice(situation, storage_notices, blocker_notices, hook_log)

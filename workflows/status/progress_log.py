@@ -12,10 +12,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
+from guards.core.verdict import Finding, Level
 from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Risk
 from guards.shared.messages.text import printable
-from workflows.live.insight import Insight, Level
+from workflows.live.diagnosis import ways_out
 from workflows.live.notices.runs import RUN_ENDING_KEY
 from workflows.live.output.document import PoolStatus, Status
 from workflows.live.progress import STEADY_PHASES, Delay, Phase
@@ -190,23 +192,23 @@ def _current_waits(status: Status) -> Iterator[tuple[object, _Wait]]:
         yield _notice_key(notice), _Wait(entry, grace, is_grace_running)
 
 
-def _notice_key(notice: Insight) -> object:
-    """Return what identifies a notice across polls. A notice whose text can change has its own `key`."""
-    identity = notice.key or notice.headline or notice.what
-    return notice.level, notice.rule, notice.machine, identity
+def _notice_key(notice: Finding) -> object:
+    """Return what identifies a finding across polls. The text can change, so it counts only if nothing else does."""
+    identity = (notice.rule, notice.subject, notice.key)
+    return notice.level, identity if any(identity) else notice.text
 
 
-def _is_expected(notice: Insight) -> bool:
+def _is_expected(notice: Finding) -> bool:
     """Return whether every run has this wait, or has not reached it yet."""
-    if notice.routine or notice.rule in _ROUTINE_RULES:
+    if notice.key == ROUTINE_WAIT_KEY or notice.rule in _ROUTINE_RULES:
         return True
     # An approval has no remedy until the run reaches it.
     return notice.rule == "approval" and not notice.remedies
 
 
-def _notice_entry(status: Status, notice: Insight) -> LogEntry:
+def _notice_entry(status: Status, notice: Finding) -> LogEntry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
-    text = printable(notice.cause or notice.what, _MAX_ENTRY_LENGTH)
+    text = printable(notice.cause, _MAX_ENTRY_LENGTH)
     if notice.rule:
         text += f" [{notice.rule}]"
     if notice.level is not Level.INFO:
@@ -214,7 +216,7 @@ def _notice_entry(status: Status, notice: Insight) -> LogEntry:
 
     if notice.rule == "soak":  # its text has the time at which it ends
         return LogEntry(text)
-    for remedy in notice.remedies:
+    for remedy in ways_out([notice]):
         if remedy.loss is Risk.NOTHING and remedy.commands:
             return LogEntry(text, remedy.commands)
     return LogEntry(text, commands=(status.explain,))

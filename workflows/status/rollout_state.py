@@ -4,7 +4,7 @@ The sentence is the headline when nothing is wrong, such as "The rollout is in p
 is *in transition* if it is neither done nor merely outdated, for example while it boots or is being deleted.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.whole_cluster import needs_last_survey
@@ -18,13 +18,12 @@ from guards.core.rollout.rules.exemptions import describe_on_delete_pools
 from guards.core.rollout.tracking.completion import describe_machine_wait, describe_unfinished
 from guards.core.rollout.tracking.connectivity import WORKLOAD_OUTAGE_LIMIT
 from guards.core.rollout.tracking.progress import progress_and_timeout
-from guards.core.verdict import Wait
+from guards.core.verdict import Finding, Wait
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import as_headline, printable, split_clauses
 from workflows.live.gate import exempt_deployment_names
-from workflows.live.insight import Insight
 from workflows.live.output.screen import format_rough_duration
 from workflows.live.output.status_builder import build_time_left
 from workflows.live.progress import STEADY_PHASES, Phase, machine_phase
@@ -37,7 +36,7 @@ _MAX_MACHINE_GROUPS = 5  # of machines with the same state; the other machines a
 _MAX_CLAUSES_PER_GROUP = 5
 
 
-def describe_rollout(situation: Situation, notices: Sequence[Insight]) -> str:
+def describe_rollout(situation: Situation, notices: Sequence[Finding]) -> str:
     """Return one sentence on what the rollout is doing while nothing is wrong.
 
     The first of these that exists is described: a run that is not working yet or any more, a machine in transition,
@@ -134,10 +133,10 @@ def _unfinished_scopes(poll: Poll) -> list[Scope]:
     return [scope for scope in poll.scopes_with_pools if describe_unfinished(poll.snapshot, (scope,))]
 
 
-def machine_lines(situation: Situation) -> Iterator[str]:
-    """Yield the state of the machines in transition. Machines with the same message share their lines."""
+def machine_lines(situation: Situation, machines: Iterable[Machine]) -> Iterator[str]:
+    """Yield the state of the machines. Those with the same message share their lines."""
     groups: dict[tuple[str, str], list[str]] = {}
-    for machine in machines_in_transition(situation.poll):
+    for machine in machines:
         state = describe_machine_state(situation, machine)
         reason = describe_machine_wait(machine)
         groups.setdefault((state, reason), []).append(machine.name)

@@ -263,4 +263,4 @@ def _subject_states(status: Status) -> Iterator[tuple[str, str]]:
             yield f"{removal.kind} {removal.pool}", str(removal.state)
     yield from _replacement_states(status).items()
     for notice in status.insights:
-        yield notice.what, " ".join((notice.impact, *notice.commands))
+        yield notice.cause, " ".join((notice.impact, *notice.commands))

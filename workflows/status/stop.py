@@ -34,9 +34,8 @@ from guards.shared.messages.text import printable
 from guards.shared.naming import INSTANCE_LABEL, STOP_AFTER_MACHINE, SUBMITTED_BY, WORKFLOW_TEMPLATE, run_name_prefix
 from workflows.live.edit import update_with_retry
 from workflows.live.gate import are_all_pools_gated
-from workflows.live.insight import cluster_command
 from workflows.live.named_machine import last_named_machine
-from workflows.live.next_run import cli_command, continuing_run, replace_run, unacknowledged_failures
+from workflows.live.next_run import cli_command, cluster_command, continuing_run, replace_run, unacknowledged_failures
 from workflows.live.notices.stopped import (
     can_finish_machine,
     finishable_replacements,

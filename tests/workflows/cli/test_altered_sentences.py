@@ -32,20 +32,18 @@ from tests.support.simulator import extra_faults
 from tests.support.status.ended import finish
 from tests.support.status.world import RUN
 from workflows.cli import app
-from workflows.live.insight import Insight
 from workflows.live.run import Run, SuspendedFor
 
 pytestmark = pytest.mark.thorough
 
 PROSE = {
-    Finding: ("text", "gist"),
+    Finding: ("text", "gist", "impact"),
     Wait: ("reason", "detail", "awaited_description"),
     PreconditionOutcome: ("message",),
     Remedy: ("text", "action", "released_pools_text"),
     Step: ("text", "action"),
     Verdict: ("message", "notes", "pause_commands"),
     Result: ("sentence", "notes", "commands"),
-    Insight: ("what", "impact", "headline", "commands"),
 }
 PROSE_KEYS = {"what", "impact", "headline", "details", "sentence", "reason", "waitingFor"}
 REAL_TIME = {"lookedAt", "openedAt", "departedAt", "since", "seconds"}

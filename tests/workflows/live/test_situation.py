@@ -16,7 +16,7 @@ from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
 from guards.simulator.simulation import RUN_NAMESPACE
 from tests.support.status.world import RUN, parameters, put, reader, run, supervised, world
-from workflows.live.notices.collect import collect_notices
+from workflows.live.diagnosis import diagnose
 from workflows.live.output.status_builder import build_status
 from workflows.live.polling import SituationReader
 from workflows.live.run import parse_run
@@ -129,6 +129,6 @@ def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_sta
     paces = {str(pool): pace for pool in now.poll.pools}
     now = replace(now, lease_state=replace(now.lease_state, durations_by_pool=paces))
     assert f"{WORKERS}-3 is slow" not in explain_situation(now).text
-    assert [each.what.partition(":")[0] for each in collect_notices(now) if each.machine == f"{WORKERS}-3"] == [
+    assert [each.cause.partition(":")[0] for each in diagnose(now) if each.machine == f"{WORKERS}-3"] == [
         f"{WORKERS}-3 is not Ready"
     ]

@@ -11,7 +11,7 @@ from guards.kube.ports import Object
 from guards.simulator.rehearsals.scenarios import WORKERS
 from tests.support.status.world import Person, parameters, reader
 from tests.workflows.plan.test_screens import next_roll
-from workflows.live.notices.collect import collect_notices
+from workflows.live.diagnosis import diagnose
 from workflows.plan.ahead import preview_run
 from workflows.plan.concerns import collect_plan_notices
 from workflows.plan.preview import RunPreview
@@ -67,6 +67,6 @@ def test_status_and_submit_warn_too() -> None:
     asked = parameters(deadline="10m")
     live = reader(simulation)
     live.poller.observer.parameters = asked
-    assert "run-limit" in [insight.rule for insight in collect_notices(live.poll())]
+    assert "run-limit" in [insight.rule for insight in diagnose(live.poll())]
     (warning,) = describe_new_run(simulation, Target(asked, {}, "argo"))
     assert "deadline" in warning

@@ -20,8 +20,8 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
     now = reader(world(rule, 10)).poll()
     (insight,) = (each for each in build_status(now).insights if each.rule == rule)
     assert insight.level == "warning"
-    assert "homelab-cp-1" in insight.what
-    assert cause in insight.what
+    assert "homelab-cp-1" in insight.cause
+    assert cause in insight.cause
     text, commands = explain_situation(now)
     assert text.startswith("homelab-cp-1 ")
     assert f"[{rule}]" in text

@@ -18,7 +18,7 @@ from guards.simulator.rehearsals.scenarios import CONTROL_PLANE, WORKERS, upgrad
 from tests.support.status.ended import ended
 from tests.support.status.screens import SCHEMA, watched
 from tests.support.status.world import RUN, node, put, reader, run, supervised, world
-from workflows.live.insight import cluster_command
+from workflows.live.next_run import cluster_command
 from workflows.live.output.screen import render_status
 from workflows.live.output.status_builder import build_status, sort_versions
 from workflows.live.situation import Situation
@@ -136,7 +136,7 @@ def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_
     now = reader(simulation).poll()
     paragraph, _ = explain_situation(now)
     assert paragraph.count("version skew policy") == 1
-    (insight,) = (each for each in build_status(now).insights if "version skew policy" in each.what)
+    (insight,) = (each for each in build_status(now).insights if "version skew policy" in each.cause)
     assert insight.level == "warning"
     assert insight.commands == (f"kubectl -n default describe machinedeployments.cluster.x-k8s.io {WORKERS}",)
 

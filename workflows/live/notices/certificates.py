@@ -5,15 +5,16 @@ holds a rotation like any other rollout, so the certificates can expire unless a
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.advice.reports.certificates import find_held_rotation, rotation_finding
 from guards.core.rollout.tracking.attention import endangers_certificates
-from workflows.live.insight import Insight, Level, notice_from_finding
+from guards.core.verdict import Finding, Level
 from workflows.live.next_run import with_acknowledge_flag
 from workflows.live.situation import Situation
 
 
-def certificate_notices(situation: Situation) -> Iterator[Insight]:
+def certificate_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a notice if the gate holds a rotation. Its level rises as the expiry comes closer."""
     rotation = find_held_rotation(situation.poll_with_run_scope)
     if rotation is None:
@@ -33,4 +34,4 @@ def certificate_notices(situation: Situation) -> Iterator[Insight]:
 
     impact = "" if level is Level.INFO else "With expired certificates, a machine's API server and etcd member fail."
     finding = rotation_finding(poll, rotation, active=bool(run))
-    yield notice_from_finding(level, finding, impact=impact, headline=rotation.message)
+    yield replace(finding, level=level, impact=impact)

@@ -1,6 +1,6 @@
 """The notice about a Node that a run has drained and left cordoned, as after Argo's *Terminate*.
 
-It takes a request to the workload cluster, so `collect_notices` leaves it to `explain`.
+It takes a request to the workload cluster, so `diagnose` leaves it to `explain`.
 """
 
 from collections.abc import Iterator
@@ -8,17 +8,17 @@ from collections.abc import Iterator
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import CHECK_TIMEOUT_SECONDS, UnusableCredential
 from guards.checks.session import WorkloadCluster
+from guards.core.verdict import Finding, Level
 from guards.drain.cordons import list_marked_nodes
 from guards.kube.errors import KubeError
 from guards.kube.ports import ManagementCluster
 from guards.shared.drain import DRAIN_RULE
 from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
 from guards.shared.workload_access import KUBECONFIGS_SECRET
-from workflows.live.insight import Insight, Level
 from workflows.live.situation import Situation
 
 
-def leftover_cordon_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+def leftover_cordon_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Finding]:
     """Warn of each cordon that a run has left behind. An active run lifts them itself."""
     poll = situation.poll
     if situation.active_run or not (poll.parameters.drains_nodes or DRAIN_RULE in poll.parameters.waive):
@@ -37,9 +37,9 @@ def leftover_cordon_notices(cluster: ManagementCluster, situation: Situation) ->
     for cordon in marked:
         if cordon.is_set and not cordon.is_foreign and cordon.node_name in staying:
             what = f"Node {cordon.node_name} is still cordoned by run {cordon.run_name}, and {fate}"
-            yield Insight(
+            yield Finding(
+                "",
+                what,
                 level=Level.WARNING,
-                what=what,
                 remedies=(in_workload_cluster(safe_remedy("lift the cordon now", cordon.lift_command)),),
-                details=(what,),
             )

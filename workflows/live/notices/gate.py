@@ -19,23 +19,22 @@ from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.gate.machines.accounting import active_overrides, find_pool_able_to_use, gate_of, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
+from guards.core.verdict import Finding, Level
 from guards.core.wording.commands import CHECK_INSTALLATION, close_gate_remedy, trigger_reconcile
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Purpose, multi_command_remedy, pause_remedy, safe_remedy
 from guards.shared.messages.text import printable
 from workflows.live.gate import Liveness, admitted_permits, is_gate_active
-from workflows.live.insight import Insight, Level, cluster_command
+from workflows.live.next_run import cluster_command
 from workflows.live.situation import Situation
 
 _MAX_OVERRIDE_TEXT_LENGTH = 500  # the notice quotes free text from whoever opened the gate
 
 
-def gate_health_notices(situation: Situation) -> Iterator[Insight]:
+def gate_health_notices(situation: Situation) -> Iterator[Finding]:
     snapshot = situation.poll.snapshot
     if situation.mode.warning_message:
-        yield Insight(
-            level=Level.WARNING, rule="gate", what=situation.mode.warning_message, remedies=(CHECK_INSTALLATION,)
-        )
+        yield Finding("gate", situation.mode.warning_message, level=Level.WARNING, remedies=(CHECK_INSTALLATION,))
 
     if reason := gate_of(snapshot).not_found_message:
         impact = "Runs grant no permits, and Cluster API may replace machines without them."
@@ -44,50 +43,45 @@ def gate_health_notices(situation: Situation) -> Iterator[Insight]:
         remedies = [CHECK_INSTALLATION]
         if commands_to_pause := pause_commands(snapshot):
             remedies.append(pause_remedy(commands_to_pause))
-        yield Insight(
-            level=Level.ERROR,
-            rule="gate",
-            what=f"The gate is not live: {reason}",
-            impact=impact,
-            headline="The gate is not live, so machines may be replaced without permits",
-            remedies=tuple(remedies),
+        yield Finding(
+            "gate", f"The gate is not live: {reason}", level=Level.ERROR, impact=impact, remedies=tuple(remedies)
         )
     elif situation.policy_test_result and situation.policy_test_result.state is Liveness.UNVERIFIED:
         message = f"The gate could not be probed: {situation.policy_test_result.failure_reason}"
-        yield Insight(level=Level.INFO, rule="gate", what=message, impact="This output assumes that it is live.")
+        yield Finding("gate", message, impact="This output assumes that it is live.")
     yield from _gap_notices(situation)
 
 
-def _gap_notices(situation: Situation) -> Iterator[Insight]:
+def _gap_notices(situation: Situation) -> Iterator[Finding]:
     """Yield an error for each pool that the gate should hold but does not, and a note if that was not fully checked."""
     for gap in situation.unintended_gate_gaps:
         effect = gap.describe_effect(gap.pool)
         headline = effect[0].upper() + effect[1:]
-        risk = "" if gap.is_about_runs else "A change can replace its machines without a run. "
+        impact = "" if gap.is_about_runs else "A change can replace its machines without a run."
         remedies = [safe_remedy(gap.fix_message), CHECK_INSTALLATION]
         if commands_to_pause := pause_commands(situation.poll.snapshot):
             remedies.insert(0, pause_remedy(commands_to_pause))
-        yield Insight(
+        yield Finding(
+            "gate",
+            f"{headline}: {gap.cause}",
             level=Level.ERROR,
-            rule="gate",
-            what=f"{headline}: {gap.cause}",
-            impact=f"{risk}To correct that, {gap.fix_message}.",
-            headline=headline,
+            impact=impact,
+            key=str(gap.pool),
             remedies=tuple(remedies),
         )
 
     if situation.unreadable_gap_sources:
         sources = join_truncated(situation.unreadable_gap_sources)
         message = f"Whether the gate holds every pool is not fully checked: could not read {sources}"
-        yield Insight(level=Level.INFO, rule="gate", what=message)
+        yield Finding("gate", message)
 
 
-def override_notices(poll: Poll) -> Iterator[Insight]:
+def override_notices(poll: Poll) -> Iterator[Finding]:
     """Warn about each override from `gate open` that can still let a removal through."""
     for override in active_overrides(poll.snapshot):
         remedies = []
         if pool := find_pool_able_to_use(override.as_permit, poll.snapshot):
-            impact = "It admits one removal and is unused. Make the controller retry now, or close it."
+            impact = "It admits one removal and is unused."
             remedies.append(safe_remedy("to make the controller use the override now", trigger_reconcile(poll, pool)))
         elif override in gate_of(poll.snapshot).overrides:
             impact = "Its machines are replaced without permits while it lasts."
@@ -99,18 +93,18 @@ def override_notices(poll: Poll) -> Iterator[Insight]:
 
         subject = f"{override.kind} {override.name}"
         message = f"{subject} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
-        yield Insight(
+        yield Finding(
+            "override",
+            printable(message, _MAX_OVERRIDE_TEXT_LENGTH),
             level=Level.WARNING,
-            rule="override",
-            what=printable(message, _MAX_OVERRIDE_TEXT_LENGTH),
             since=override.created_at,
+            key=subject,
             impact=impact,
-            headline=f"An override has opened the gate for {subject}",
             remedies=tuple(remedies),
         )
 
 
-def abandoned_permit_notices(situation: Situation) -> Iterator[Insight]:
+def abandoned_permit_notices(situation: Situation) -> Iterator[Finding]:
     """Warn about permits that an ended run has left behind. A controller can still use them, without any check."""
     snapshot = situation.poll.snapshot
     if situation.active_run or not is_gate_active(snapshot):
@@ -129,16 +123,14 @@ def abandoned_permit_notices(situation: Situation) -> Iterator[Insight]:
 
     message = f"{join_truncated(map(str, permits))} still has a permit, and no run is active"
     revoke = multi_command_remedy("revoke the permit", [cluster_command("gate close", snapshot)], Purpose.BRAKE)
-    yield Insight(
-        level=Level.WARNING, rule="permit", what=message, impact=impact, remedies=(revoke,), details=(message, impact)
-    )
+    yield Finding("permit", message, level=Level.WARNING, impact=impact, remedies=(revoke,))
 
 
-def expired_permit_notices(poll: Poll) -> Iterator[Insight]:
+def expired_permit_notices(poll: Poll) -> Iterator[Finding]:
     """Yield a note about the leftover permits that the policy no longer accepts."""
     admitted = admitted_permits(poll.snapshot)
     expired = [permit for permit in outstanding_permits(poll.snapshot) if permit not in admitted]
     if expired:
         message = f"The permit of {join_truncated(map(str, expired))} has expired, because no run renewed it"
         impact = "It removes nothing. The next run revokes it, and grants a new one."
-        yield Insight(level=Level.INFO, rule="permit", what=message, impact=impact, details=(message,))
+        yield Finding("permit", message, impact=impact)

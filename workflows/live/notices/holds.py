@@ -25,29 +25,26 @@ from guards.core.gate.preconditions.blocking import is_precondition_wait
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.poll import Poll, is_available
+from guards.core.poll import Poll
 from guards.core.rollout.rules.deadlock import STEP_IS_IDLE
 from guards.core.rollout.rules.requirements import EXEMPT_REMEDY
 from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.core.stops.pools import pools_held_by_stop
-from guards.core.verdict import Finding, Wait
-from guards.core.wording.phrases import join_truncated
+from guards.core.verdict import Finding, Level, Wait
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import Admission, admission_state, is_gate_active
-from workflows.live.insight import Insight, Level, cluster_command, format_subject_and_cause, notice_from_finding
-from workflows.live.next_run import cli_command, predict_refusals, with_acknowledge_flag
+from workflows.live.next_run import cluster_command, predict_refusals, with_acknowledge_flag
 from workflows.live.notices.gate import expired_permit_notices, override_notices
 from workflows.live.notices.idle import awaits_a_run
 from workflows.live.notices.suspended import delayed_work_notices, released_semaphore_notices
 from workflows.live.situation import Situation
 
 _RULES_WITH_OWN_NOTICE = ("override", "replacement", "suspended")
-_MAX_NAMES_IN_HEADLINE = 2
 
 
-def gate_state_notices(situation: Situation) -> Iterator[Insight]:
+def gate_state_notices(situation: Situation) -> Iterator[Finding]:
     """Yield the notices that show which pools the gate blocks and why, and which machine is removed next."""
     # After a failed run, the `submit` commands in the remedies need `--acknowledge`.
     poll = with_acknowledge_flag(situation, situation.poll_with_run_scope)
@@ -74,14 +71,14 @@ def gate_state_notices(situation: Situation) -> Iterator[Insight]:
 
 def _pool_plan_notices(
     situation: Situation, poll: Poll, pool_plan: PoolGatePlan, finding: Finding
-) -> Iterator[Insight]:
+) -> Iterator[Finding]:
     """Yield which machine of the pool goes next, or why the pool is held."""
     if finding.rule == "suspended":  # it has its own notice
         return
     if finding.rule == "approval" and situation.active_run is None and pool_plan.pool in pools_held_by_stop(poll):
         return  # no run asks for it
     if finding.rule == "scope" and pool_plan.pool in poll.unnamed_pools:  # a person has chosen that
-        yield notice_from_finding(Level.INFO, replace(finding, remedies=()))
+        yield replace(finding, remedies=())
     elif finding.rule == "strategy":
         yield from _strategy_notices(poll, pool_plan, finding)
     elif pool_plan.allowed_removals:
@@ -115,55 +112,33 @@ def _unreported_preconditions(poll: Poll, pool_plans: Iterable[PoolGatePlan]) ->
     return [wait.finding for wait in poll.run_state.waits if is_precondition_wait(wait) and wait not in pool_waits]
 
 
-def _finding_notice(situation: Situation, finding: Finding) -> Insight:
-    """Convert a finding to a warning if its rule or its wait needs attention, and otherwise to a note."""
-    if warning := build_wait_warning(situation.poll_with_run_scope, finding):
-        return warning
-    rule = look_up_rule(finding.rule)
-    if not rule.is_warning:
-        return notice_from_finding(Level.INFO, finding)
-    if rule.headline:
-        return notice_from_finding(Level.WARNING, finding, headline=rule.headline)
-    return notice_from_finding(Level.WARNING, finding)
+def _finding_notice(situation: Situation, finding: Finding) -> Finding:
+    return build_wait_warning(situation.poll_with_run_scope, finding) or with_rule_level(finding)
 
 
-def _strategy_notices(poll: Poll, pool_plan: PoolGatePlan, finding: Finding) -> Iterator[Insight]:
+def with_rule_level(finding: Finding) -> Finding:
+    return replace(finding, level=Level.WARNING) if look_up_rule(finding.rule).is_warning else finding
+
+
+def _strategy_notices(poll: Poll, pool_plan: PoolGatePlan, finding: Finding) -> Iterator[Finding]:
     """Warn that runs skip a pool because its rollout strategy is unsupported.
 
     Once no other pool is left to roll out, `status` shows a preflight failure instead of this warning.
     """
     if pool_plan.pool in poll.skipped_pools:
         impact = "A run rolls out the other pools, then fails."
-        yield notice_from_finding(
-            Level.WARNING,
-            replace(finding, remedies=(*finding.remedies, EXEMPT_REMEDY)),
-            impact=impact,
-            details=(format_subject_and_cause(finding), impact),
-        )
+        yield replace(finding, remedies=(*finding.remedies, EXEMPT_REMEDY), level=Level.WARNING, impact=impact)
 
 
-def build_wait_warning(poll: Poll, finding: Finding) -> Insight | None:
+def build_wait_warning(poll: Poll, finding: Finding) -> Finding | None:
     """Return a warning if the finding is about a wait that is urgent or has lasted too long, otherwise None."""
     wait = _find_wait_to_warn_of(poll, finding)
     if wait is None or not _needs_attention(poll, wait):
         return None
-
-    finding = replace(finding, remedies=remedies_for_wait(poll, wait))
+    warning = replace(finding, level=Level.WARNING, remedies=remedies_for_wait(poll, wait))
     if is_precondition_wait(wait):
-        headline = f"A precondition holds the rollout: {wait.rule}"
-        return notice_from_finding(Level.WARNING, finding, headline=headline)
-
-    headline = finding.summary or look_up_rule(wait.rule).headline
-    if wait.rule == "window":
-        headline = "A hook uses up the maintenance windows"
-    impact = "A run waits without a timeout."
-    notice = notice_from_finding(
-        Level.WARNING, finding, since=poll.run_state.held_since, impact=impact, headline=headline
-    )
-    if wait.rule == "baseline" and wait.detail:  # a failed read or a node test, whose cause needs a line of its own
-        held = format_subject_and_cause(replace(finding, text=wait.status))
-        return notice.model_copy(update={"headline": wait.reason, "details": (held, wait.detail)})
-    return notice
+        return warning
+    return replace(warning, since=poll.run_state.held_since, impact="A run waits without a timeout.")
 
 
 def _needs_attention(poll: Poll, wait: Wait) -> bool:
@@ -204,7 +179,7 @@ def _can_get_warning(wait: Wait) -> bool:
     return look_up_rule(wait.rule).has_wait_notice or is_precondition_wait(wait) or is_heartbeat_failure(wait)
 
 
-def deadlock_notices(situation: Situation) -> Iterator[Insight]:
+def deadlock_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
     poll = situation.poll
     reported_deadlocks = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
@@ -221,14 +196,11 @@ def deadlock_notices(situation: Situation) -> Iterator[Insight]:
     if not offered_remedies:
         offered_remedies.append(inspection_remedy("look for the cause", cluster_command("status", poll.snapshot)))
 
-    headline_suffix = format_unavailable_suffix(poll) or " and needs an operator"
-    yield Insight(
+    yield Finding(
+        "deadlock",
+        f"The rollout is deadlocked: {reason}",
         level=Level.WARNING,
-        rule="deadlock",
-        what=f"The rollout is deadlocked: {reason}",
         impact="Waiting does not end this.",
-        commands=(cli_command("explain", situation),),
-        headline=f"The rollout is deadlocked{headline_suffix}",
         remedies=tuple(offered_remedies),
         avoid=("Do not wait for it to end by itself.",),
     )
@@ -252,15 +224,3 @@ def _would_deadlock(situation: Situation) -> bool:
 def can_progress(poll: Poll) -> bool:
     """Return whether a run would permit a removal, at once or after a wait."""
     return any(pool_plan.allowed_removals or pool_plan.waits for pool_plan in plan(poll))
-
-
-def format_unavailable_suffix(poll: Poll) -> str:
-    """Return the end of a headline that names the unavailable machines, or "" if there is none."""
-    down = []
-    for machine in poll.snapshot.machines:
-        if machine.deleting_since is None and not is_available(machine):
-            down.append(machine.name)
-    if not down:
-        return ""
-    verb = "is" if len(down) == 1 else "are"
-    return f", and {join_truncated(down, _MAX_NAMES_IN_HEADLINE)} {verb} not available"

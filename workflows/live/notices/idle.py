@@ -12,10 +12,8 @@ What the last run knew comes from the run state that it saved in the Lease.
 
 import shlex
 from collections.abc import Iterator
-from typing import NamedTuple
 
 from guards.core.advice.remedies.skipping import find_stored_record, skip_or_close_remedies
-from guards.core.advice.remedies.stopped_pools import pools_released_by
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import accept_untested_remedy, describe_untested, last_untested_names
@@ -24,7 +22,6 @@ from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.baselines import (
     needs_workload_comparison,
-    skip_workloads_remedy,
 )
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.hooks import find_successor
@@ -35,25 +32,23 @@ from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.core.rollout.rules.outlook import scope_for_next_run
 from guards.core.stops.pools import is_all_work_stopped
-from guards.core.verdict import Wait
+from guards.core.verdict import Finding, Level, Wait
 from guards.core.wording.commands import DOCTOR_COMMAND
 from guards.core.wording.phrases import join_machine_names, join_truncated
 from guards.core.workloads import ClusterBaseline, is_node_test_name
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, in_workload_cluster, inspection_remedy, suggest_rerun
-from guards.shared.messages.text import split_clauses
 from workflows.live.gate import Admission, admission_state, are_all_pools_gated
-from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.named_machine import last_named_machine
 from workflows.live.next_run import next_run, unacknowledged_failures
-from workflows.live.notices.quorum import lost_quorum_notices
 from workflows.live.notices.retries import has_lagging_successor, retry_remedies
+from workflows.live.notices.stopped import stop_notices
 from workflows.live.replacements import describe_replacement, known_open_replacements
 from workflows.live.situation import Situation
 
 
-def pending_work_notices(situation: Situation) -> Iterator[Insight]:
+def pending_work_notices(situation: Situation) -> Iterator[Finding]:
     """Yield the removals and the open replacements that wait for a run, and advise one unless it would be refused."""
     if situation.active_run:
         return
@@ -64,7 +59,8 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
 
     held_plans = _held_plans(situation.poll)
     if held_plans and submit_remedies:
-        yield _held_rollout_notice(situation, held_plans, submit_remedies)
+        if not _is_left_to_the_stop(situation):
+            yield _held_rollout_notice(situation, held_plans, submit_remedies)
         submit_remedies = ()  # the same run closes the replacements
     for record in known_open_replacements(situation):
         if record.removal_started_at:
@@ -76,13 +72,18 @@ def pending_work_notices(situation: Situation) -> Iterator[Insight]:
         yield _untested_notice(situation.poll, untested_names)
 
 
-def _untested_notice(poll: Poll, names: tuple[str, ...]) -> Insight:
+def _is_left_to_the_stop(situation: Situation) -> bool:
+    """Return whether a stop is why nothing moves, and its finding has the way to go on."""
+    is_stopped = is_all_work_stopped(situation.poll, situation.request_record)
+    return is_stopped and any(stop.remedies for stop in stop_notices(situation))
+
+
+def _untested_notice(poll: Poll, names: tuple[str, ...]) -> Finding:
     cause = f"as the last run saw, {describe_untested(names)}"
-    return Insight(
+    return Finding(
+        "baseline",
+        cause,
         level=Level.WARNING,
-        rule="baseline",
-        what=cause,
-        cause=cause,
         impact="No healthy machine goes until they pass on some Node, or are waived or accepted.",
         remedies=(_inspect_owed(names[0]), accept_untested_remedy(poll)),
     )
@@ -94,14 +95,13 @@ def _has_replace_run_failed(situation: Situation) -> bool:
     return bool(not has_left and last_named_machine(situation) and last_failure(situation))
 
 
-def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Insight:
+def _owed_workloads_notice(poll: Poll, baseline: ClusterBaseline, submit_remedies: tuple[Remedy, ...]) -> Finding:
     cause = f"{describe_owed(baseline)}; no run is active"
     inspect = _inspect_owed(baseline.owed_names[0])
-    return Insight(
+    return Finding(
+        "workload",
+        cause,
         level=Level.WARNING,
-        rule="workload",
-        what=cause,
-        cause=cause,
         impact="Until they work again, no run succeeds, and no healthy machine goes that the rollout has not replaced.",
         remedies=(inspect, *revert_remedies(poll), *submit_remedies, skip_cluster_remedy(poll)),
     )
@@ -124,28 +124,15 @@ def _held_plans(poll: Poll) -> list[PoolGatePlan]:
 
 def _held_rollout_notice(
     situation: Situation, held_plans: list[PoolGatePlan], submit_remedies: tuple[Remedy, ...]
-) -> Insight:
+) -> Finding:
     pool_names = join_truncated(pool_plan.pool.name for pool_plan in held_plans)
     message = f"The rollout of {pool_names} is held: no run is active"
-    details = [message]
     impact = "Nothing is removed until a run permits it."
     for pool_plan in held_plans:
         if pool_plan.allowed_removals and not last_untested_names(situation.poll):
             impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
-            details.append(impact)
             break
-    if names := _names_to_go_again(situation.poll):
-        impact += f" A run that you submit replaces {names} again, although a workload is broken."
-    if released := [str(pool) for remedy in submit_remedies for pool in pools_released_by(situation.poll, remedy)]:
-        impact += f" That run ends the stop, and rolls out {join_truncated(released)}."
-    return Insight(
-        level=Level.WARNING,
-        what=message,
-        impact=impact,
-        remedies=submit_remedies,
-        details=tuple(details),
-        is_implied_by_stop=is_all_work_stopped(situation.poll, situation.request_record),
-    )
+    return Finding("", message, level=Level.WARNING, impact=impact, remedies=submit_remedies)
 
 
 def _names_to_go_again(poll: Poll) -> str:
@@ -191,7 +178,7 @@ def awaits_a_run(situation: Situation) -> bool:
 
 def _open_replacement_notice(
     situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
-) -> Insight:
+) -> Finding:
     """Return the notice for an open replacement. `submit_remedies` is empty if it should not advise a run."""
     poll = situation.poll
     message = describe_replacement(replacement)
@@ -201,25 +188,18 @@ def _open_replacement_notice(
         if host.scope is Scope.CONTROL_PLANE:
             precaution += ", and that etcd has its quorum without it"
         caution = f"Before you reset that host yourself, {precaution}."
-        return Insight(
+        return Finding(
+            "freed-host",
+            message,
+            key=replacement.name,
             level=Level.WARNING,
-            rule="freed-host",
-            what=message,
             impact=f"{reboot} {caution}",
             remedies=submit_remedies,
-            details=(message, reboot, caution),
         )
 
     if situation.mode.has_template and not needs_run_to_complete(poll, replacement):
         impact = "The pool has no soak time, check or hook, so no run is needed to finish this."
-        return Insight(
-            level=Level.INFO,
-            rule="replacement",
-            what=message,
-            impact=impact,
-            details=(message,),
-            is_implied_by_stop=True,
-        )
+        return Finding("replacement", message, key=replacement.name, impact=impact)
     return _awaiting_run_notice(situation, replacement, submit_remedies)
 
 
@@ -237,64 +217,28 @@ def _awaited_host(situation: Situation, replacement: Replacement) -> FreedHost |
 
 def _awaiting_run_notice(
     situation: Situation, replacement: Replacement, submit_remedies: tuple[Remedy, ...]
-) -> Insight:
+) -> Finding:
     """Return the warning for a replacement that only a run, or `gate skip`, can close."""
-    last_wait_sentences = _describe_last_wait(situation, replacement)
-    message = describe_replacement(replacement)
-    headline = "A replacement is still open, and no run is active"
-    workload_details = []
+    poll = situation.poll
+    cause = describe_replacement(replacement)
     workload_remedies = []
     if workload_wait := _last_workload_wait(situation, replacement):
-        workload_details = split_clauses(workload_wait.text)
-        headline = workload_details[0]
-        message = f"{headline}, as the last run saw; {message}"
-        workload_details.append("No run is active, so that is what the last one saw")
-        workload_remedies = list(inspect_or_revert_remedies(situation.poll, workload_wait))
-    if has_lagging_successor(situation.poll, replacement):
+        cause = f"as the last run saw, {workload_wait.text}; {cause}"
+        workload_remedies = list(inspect_or_revert_remedies(poll, workload_wait))
+    if has_lagging_successor(poll, replacement):
         workload_remedies = [remedy for remedy in workload_remedies if remedy.purpose is Purpose.INSPECT]
-    submit_commands: list[str] = []
-    for remedy in submit_remedies:
-        submit_commands += remedy.commands
-    skip_offer = _offer_to_skip(situation, replacement)
 
     # A retry that finishes a revert has its own notice, in `unfinished_revert_notices`.
     retries = [retry for retry in retry_remedies(situation, replacement) if not retry.finishes_a_revert]
-    return Insight(
+    impact = ["No run is active, and a run closes it only after that.", *_describe_last_wait(situation, replacement)]
+    return Finding(
+        "replacement",
+        cause,
+        remedies=(*workload_remedies, *submit_remedies, *retries, *skip_or_close_remedies(poll, replacement)),
+        key=replacement.name,
         level=Level.WARNING,
-        rule="replacement",
-        what=message,
-        impact=" ".join(
-            ("No run is active, and a run closes it only after that.", *last_wait_sentences, *skip_offer.cautions)
-        ),
-        commands=(*submit_commands, *skip_offer.commands),
-        cause=message,
-        headline=headline,
-        details=(describe_replacement(replacement), *last_wait_sentences, *workload_details),
-        remedies=(*workload_remedies, *submit_remedies, *retries, *skip_offer.remedies),
+        impact=" ".join(impact),
     )
-
-
-class _SkipOffer(NamedTuple):
-    """The ways to close a replacement without a run."""
-
-    remedies: tuple[Remedy, ...] = ()
-    commands: tuple[str, ...] = ()  # those of the one remedy that the notice suggests next
-    cautions: tuple[str, ...] = ()
-
-
-def _offer_to_skip(situation: Situation, replacement: Replacement) -> _SkipOffer:
-    """Return the ways to skip what the replacement waits for. None is offered while etcd has lost its quorum."""
-    if any(lost_quorum_notices(situation)):
-        return _SkipOffer()
-    remedies = skip_or_close_remedies(situation.poll, replacement)
-    if not remedies:
-        return _SkipOffer()
-    if replacement.awaits_only_workloads:
-        return _SkipOffer(remedies, skip_workloads_remedy(situation.poll, replacement).commands)
-
-    close_remedy = remedies[-1]  # the partial skips come before it
-    caution = f"Closing it by hand discards {replacement.skip_warning_message}."
-    return _SkipOffer(remedies, close_remedy.commands, (caution,))
 
 
 def _describe_last_wait(situation: Situation, replacement: Replacement) -> list[str]:

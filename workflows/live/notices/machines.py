@@ -3,7 +3,8 @@
 A machine can be slow, stuck in its deletion, or down with data. A pool can be unhealthy, blocked or paused.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.advice.diagnoses.deletions import deletion_findings
@@ -20,15 +21,14 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.requests.next_start import predict_health_check_run
 from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Level
 from guards.core.wording.commands import inspect_machine_remedy, kubectl
 from guards.core.wording.phrases import names_with_verb
 from guards.parameters import Scope
 from guards.shared.durations import format_duration
 from guards.shared.messages.remedies import Remedy, inspection_remedy
 from guards.shared.values import Ready
-from workflows.live.insight import Insight, Level, notice_from_finding
-from workflows.live.next_run import cli_command, unacknowledged_failures
+from workflows.live.next_run import unacknowledged_failures
 from workflows.live.notices.stopped import stop_notices
 from workflows.live.progress import (
     STEADY_PHASES,
@@ -54,48 +54,44 @@ def find_blocked_deletions(situation: Situation) -> list[Finding]:
     return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
 
 
-def stuck_deletion_notices(situation: Situation) -> Iterator[Insight]:
+def stuck_deletion_notices(situation: Situation) -> Iterator[Finding]:
     """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
     impact = "The rollout cannot continue until that is resolved."
     avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
-    machines_by_name = {machine.name: machine for machine in situation.poll.snapshot.machines}
     for finding in find_blocked_deletions(situation):
-        fields: dict[str, object] = {"machine": finding.machine, "impact": impact, "avoid": (avoid,)}
-        # A finding has a gist if its full text soon goes out of date. Such a text makes a poor headline.
-        if finding.gist:
-            fields["headline"] = f"The deletion of {finding.machine} does not end"
-            fields["since"] = machines_by_name[finding.machine].deleting_since
-        yield notice_from_finding(Level.WARNING, finding, **fields)
+        machine = situation.poll.snapshot.find_machine(finding.machine)
+        since = machine.deleting_since if machine else None
+        yield replace(finding, level=Level.WARNING, impact=impact, avoid=(avoid,), since=since)
 
 
-def held_worker_notices(situation: Situation) -> Iterator[Insight]:
+def held_worker_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of the machines that fail their MachineHealthCheck, and stay or are about to be wiped."""
     poll, run = situation.poll, None
     if not situation.active_run:
         run = predict_health_check_run(poll, situation.request_record, situation.lease_state, situation.start_facts)
     if run:
-        yield notice_from_finding(Level.WARNING, announce_deletion(poll, run.machine), machine=run.machine.name)
+        yield replace(announce_deletion(poll, run.machine), level=Level.WARNING)
     for finding in held_worker_findings(poll, active=bool(situation.active_run)):
         if not run or finding.machine != run.machine.name:
-            yield notice_from_finding(Level.WARNING, finding, machine=finding.machine)
+            yield replace(finding, level=Level.WARNING)
 
 
-def last_copy_notices(situation: Situation) -> Iterator[Insight]:
+def last_copy_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of the machines that are down and may hold the last copy of some data."""
     down_machines = [machine for machine in recorded_last_copies(situation.poll) if not is_available(machine)]
     if down_machines and not situation.active_run:
-        yield Insight(
+        yield Finding(
+            "repair",
+            f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
             level=Level.WARNING,
-            rule="repair",
-            what=f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
             impact="No run removes such a machine unless you name it.",
-            commands=(cli_command("explain", situation),),
             remedies=suggest_remedies(situation.poll),
         )
 
 
-def late_machine_notices(situation: Situation) -> Iterator[Insight]:
-    already_reported = _machines_with_other_notices(situation)
+def late_machine_notices(situation: Situation, obstacle_names: Set[str]) -> Iterator[Finding]:
+    """Warn of each machine that is slow or has failed, unless it is part of an obstacle or has another explanation."""
+    already_reported = _machines_with_other_notices(situation) | obstacle_names
 
     for pool in situation.poll.pools:
         for machine in situation.poll.snapshot.machines_in_pool(pool):
@@ -129,20 +125,17 @@ def _machines_with_other_notices(situation: Situation) -> set[str]:
     return names
 
 
-def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_duration: timedelta | None) -> Insight:
+def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_duration: timedelta | None) -> Finding:
     """Return the warning for a slow or stalled machine. One that is merely slow gets only an inspection."""
     poll = situation.poll
     # A machine that ran before and is now not Ready has failed. Calling it slow to start would mislead.
     has_failed = _has_failed(situation, machine)
     was_running = machine.outdated_reasons or machine.node_ready_status is Ready.UNKNOWN or has_failed
     if delay is Delay.SLOW and was_running and machine_phase(machine) is Phase.NOT_READY:
-        headline = f"{machine.name} is {Phase.NOT_READY}"
-        details: tuple[str, ...] = ()  # the lines about the machines say the same, with the reason
+        state = f"is {Phase.NOT_READY}"
     else:
         comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
-        summary = f"{machine.name} is {delay}"
-        headline = f"{summary} ({describe_machine_state(situation, machine)}{comparison})"
-        details = (summary,)
+        state = f"is {delay} ({describe_machine_state(situation, machine)}{comparison})"
 
     impact = "The remaining machines are waiting for it."
     stall_remedies: tuple[Remedy, ...] = ()
@@ -151,47 +144,41 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     if delay is Delay.STALLED or has_failed:
         stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
 
-    inspection = inspect_machine_remedy(poll, machine)
-    commands = inspection.commands
-    if stall_remedies:  # only `explain` says under which conditions they apply
-        commands = (inspection.command, cli_command("explain", situation))
-
-    reason = describe_machine_wait(machine)
-    return Insight(
+    return Finding(
+        "",
+        f"{state}: {describe_machine_wait(machine)}".removesuffix(": "),
+        subject=f"Machine {machine.name}",
+        remedies=(*stall_remedies, inspect_machine_remedy(poll, machine)),
+        key=state,
         level=Level.WARNING,
-        machine=machine.name,
-        what=f"{headline}: {reason}" if reason else headline,
-        since=phase_started_at(machine),
         impact=impact,
-        headline=headline,
-        details=details,
-        commands=commands,
-        remedies=(*stall_remedies, inspection),
+        since=phase_started_at(machine),
     )
 
 
-def unhealthy_control_plane_notices(situation: Situation) -> Iterator[Insight]:
+def unhealthy_control_plane_notices(situation: Situation) -> Iterator[Finding]:
     """Warn if the Talos provider reports etcd or the control-plane components as unhealthy, which holds up a rollout.
 
     There is no warning during a machine replacement, when that is normal.
     """
     for finding in faulty_member_findings(situation.poll, active=bool(situation.active_run)):
-        yield notice_from_finding(Level.WARNING, finding)
+        yield replace(finding, level=Level.WARNING)
     for pool in situation.poll.pools:
         machines = situation.poll.snapshot.machines_in_pool(pool)
         are_all_steady = all(machine_phase(machine) in STEADY_PHASES for machine in machines)
         is_at_rest = len(machines) == pool.replicas and are_all_steady
         if pool.health_problems and is_at_rest and not _has_recent_ready_change(situation, pool):
-            yield Insight(
+            yield Finding(
+                "",
+                "; ".join(pool.health_problems),
+                subject=str(pool),
                 level=Level.WARNING,
-                what=f"{pool}: {'; '.join(pool.health_problems)}",
                 impact="Its provider replaces no machine until that is healthy.",
-                headline="The control plane is not healthy, so its provider replaces no machine",
                 remedies=(_inspect_pool(situation, pool),),
             )
 
 
-def blocked_pool_notices(situation: Situation) -> Iterator[Insight]:
+def blocked_pool_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a notice for each pool whose controller is blocked from creating a machine.
 
     It is a warning, unless the block is an expected effect of a control-plane rollout in progress.
@@ -204,15 +191,14 @@ def blocked_pool_notices(situation: Situation) -> Iterator[Insight]:
         cause = pool_blocked_reason(snapshot, pool)
         if not cause:
             continue
-        headline = f"{pool} is blocked"
-        message = f"{headline}: {cause}"
+        blocked = Finding("", f"{pool} is blocked: {cause}", key=pool.reference)
         may_be_transient = pool.scope is Scope.WORKERS or _has_recent_ready_change(situation, pool)
         if is_control_plane_rolling and may_be_transient:
-            yield Insight(level=Level.INFO, what=message, headline=headline)
+            yield blocked
         else:
             impact = "Its rollout cannot continue until that is resolved."
             inspection = _inspect_pool(situation, pool)
-            yield Insight(level=Level.WARNING, what=message, headline=headline, impact=impact, remedies=(inspection,))
+            yield replace(blocked, level=Level.WARNING, impact=impact, remedies=(inspection,))
 
 
 def _has_recent_ready_change(situation: Situation, pool: Pool) -> bool:
@@ -227,7 +213,7 @@ def _inspect_pool(situation: Situation, pool: Pool) -> Remedy:
     return inspection_remedy(f"check {pool}", kubectl(situation.poll, f"describe {pool.kubectl_resource} {pool.name}"))
 
 
-def paused_pool_notices(situation: Situation) -> Iterator[Insight]:
+def paused_pool_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a note for each paused pool that a run skips, if there is anything to roll out."""
     poll = situation.poll
     if not any(is_outdated(poll.snapshot, pool) for pool in poll.pools):
@@ -235,4 +221,4 @@ def paused_pool_notices(situation: Situation) -> Iterator[Insight]:
     for pool in poll.skipped_pools:
         if pool.is_paused:
             impact = "Other pools can still roll out."
-            yield Insight(level=Level.INFO, rule="paused", what=f"{pool} is paused", impact=impact)
+            yield Finding("paused", f"{pool} is paused", key=pool.reference, impact=impact)

@@ -20,18 +20,17 @@ from guards.core.gate.replacements.hooks import find_successor
 from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.replacements import Replacement
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Level
 from guards.shared.argo.hooks import Phase
 from guards.shared.messages.remedies import Remedy, drop_revert_priority, new_run_remedy
 from guards.shared.messages.rules import PRECONDITION_RULES
-from workflows.live.insight import Insight, Level, notice_from_finding
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.next_run import continuing_run
 from workflows.live.replacements import known_open_replacements
 from workflows.live.situation import Situation
 
 
-def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
+def unfinished_revert_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of each successor that a run must take back to the earlier spec, and offer that run.
 
     Yield nothing while a run is active, because that run finishes the revert, or offers the retry itself.
@@ -46,8 +45,7 @@ def unfinished_revert_notices(situation: Situation) -> Iterator[Insight]:
             runs = [new_run_remedy(continuing_run(situation))]
         for run in runs:
             text = f"The revert is not finished until {replacement.successor_name} is replaced"
-            finding = Finding("retry", text, remedies=(run,), key=replacement.name)
-            yield notice_from_finding(Level.WARNING, finding, details=())
+            yield Finding("retry", text, remedies=(run,), key=replacement.name, level=Level.WARNING)
 
 
 def retry_remedies(situation: Situation, replacement: Replacement) -> tuple[Remedy, ...]:

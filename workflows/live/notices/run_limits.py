@@ -9,18 +9,15 @@ from datetime import timedelta
 
 from guards.core.advice.reports.forecast import deadline_warnings, workflow_size_warnings
 from guards.core.checkpoint import with_history
-from guards.core.verdict import Finding
-from workflows.live.insight import Insight, Level
+from guards.core.verdict import Finding, Level
 from workflows.live.progress import estimate_time_left
 from workflows.live.situation import Situation
 
 
-def run_limit_notices(situation: Situation, run_timeout: timedelta | None = None) -> Iterator[Insight]:
+def run_limit_notices(situation: Situation, run_timeout: timedelta | None = None) -> Iterator[Finding]:
     """Warn if the rollout will outlast the run's deadline, or outgrow its Workflow."""
     for finding in _exceeded_limits(situation, run_timeout):
-        impact = " ".join(f"{_capitalize_first(remedy.text)}." for remedy in finding.remedies)
-        message = _capitalize_first(finding.text)
-        yield Insight(level=Level.WARNING, rule=finding.rule, key=finding.key, what=message, impact=impact)
+        yield replace(finding, level=Level.WARNING)
 
 
 def _exceeded_limits(situation: Situation, run_timeout: timedelta | None) -> Iterator[Finding]:
@@ -44,7 +41,3 @@ def _exceeded_limits(situation: Situation, run_timeout: timedelta | None) -> Ite
     time_limit = poll.parameters.deadline or run_timeout or situation.mode.run_timeout
     yield from deadline_warnings(poll, time_limit, time_used, estimate.remaining if estimate else None)
     yield from workflow_size_warnings(poll, machines_replaced)
-
-
-def _capitalize_first(text: str) -> str:
-    return text[:1].upper() + text[1:]

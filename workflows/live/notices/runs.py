@@ -15,6 +15,7 @@ from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.named import machine_to_delete, uses_permit
 from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.rollout.messages.named_machine import describe_replacement
+from guards.core.verdict import Finding, Level
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import WORKFLOW
 from guards.kube.argo import synchronization
@@ -26,7 +27,6 @@ from guards.kube.ports import ManagementCluster, Object
 from guards.shared.messages.remedies import Remedy, Risk, inspection_remedy, suggest_rerun
 from guards.shared.messages.text import printable
 from guards.shared.runs import RunKind
-from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit
 from workflows.live.next_run import cli_command, next_run
 from workflows.live.run import Run
@@ -43,7 +43,7 @@ _LOST_POD_KEY = "lost-pod"  # of the notice about a step that has lost its pod, 
 _UNFINISHED_SELECTOR = "workflows.argoproj.io/completed=false"
 
 
-def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
+def unmonitored_rollout_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of an unfinished rollout while no run is polling. It may be stalled, as for lack of a spare host."""
     if not unpaused_rolling_pools(situation.poll.snapshot):
         return
@@ -56,16 +56,17 @@ def unmonitored_rollout_notices(situation: Situation) -> Iterator[Insight]:
     remedies = []
     if can_submit(situation):
         remedies.append(suggest_rerun(next_run(situation)))
-    yield Insight(
+    yield Finding(
+        "",
+        "A rollout is unfinished, and no run is monitoring it",
         level=Level.WARNING,
-        what="A rollout is unfinished, and no run is monitoring it",
         since=_unmonitored_since(situation),
         impact="A second machine failure would go unreported.",
         remedies=tuple(remedies),
     )
 
 
-def _stopped_polling_notices(situation: Situation, run: Run) -> Iterator[Insight]:
+def _stopped_polling_notices(situation: Situation, run: Run) -> Iterator[Finding]:
     """Warn if the active run has stopped renewing its Lease for no known reason."""
     if run.is_suspended_in_argo:
         return  # no poll is expected, because Argo starts no pod while the run is suspended
@@ -75,9 +76,10 @@ def _stopped_polling_notices(situation: Situation, run: Run) -> Iterator[Insight
     polled_at = situation.lease_holder.renewed_at if situation.lease_holder else None
     if polled_at and situation.poll.snapshot.server_time - polled_at > MAX_POLL_GAP:
         get_pods = _pods_command("get", situation, run)
-        yield Insight(
+        yield Finding(
+            "",
+            f"Run {run.name} has stopped polling",
             level=Level.WARNING,
-            what=f"Run {run.name} has stopped polling",
             since=polled_at,
             impact="Its pod may be waiting for a node, or for its image.",
             remedies=(inspection_remedy("check whether its pod waits for a node or an image", get_pods),),
@@ -105,16 +107,16 @@ def _unmonitored_since(situation: Situation) -> datetime | None:
     return rollout_began_at
 
 
-def replace_run_notices(situation: Situation) -> Iterator[Insight]:
+def replace_run_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a note if the active run replaces only one machine."""
     run, poll = situation.active_run, situation.poll
     if run and poll.parameters.kind is RunKind.REPLACE:
         needs_command = machine_to_delete(poll) and not uses_permit(poll)
         impact = "It goes only while its `submit` command keeps running." if needs_command else ""
-        yield Insight(level=Level.INFO, what=f"Run {run.name} {describe_replacement(poll)}", impact=impact)
+        yield Finding("", f"Run {run.name} {describe_replacement(poll)}", impact=impact)
 
 
-def queue_notices(situation: Situation) -> Iterator[Insight]:
+def queue_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a notice for each reason why a run has not started: the fleet's limit, the mutex, or another run."""
     run = situation.active_run
     if run is None:
@@ -126,9 +128,9 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
         impact = "No timeout runs, and the gate holds the rollout."
         if is_gate_faulty:
             impact = "No timeout runs."
-        yield Insight(
-            level=Level.INFO,
-            what=f"Run {run.name} {ongoing_wait}",
+        yield Finding(
+            "",
+            f"Run {run.name} {ongoing_wait}",
             since=run.queued_since,
             impact=impact,
             remedies=(inspection_remedy("Wait. To see the other clusters", "capi-rollout status --all"),),
@@ -139,22 +141,22 @@ def queue_notices(situation: Situation) -> Iterator[Insight]:
 
     if situation.queued_runs:
         queued_names = join_truncated(queued.name for queued in situation.queued_runs)
-        yield Insight(
-            level=Level.INFO,
-            what=f"Queued behind {run.name}: {queued_names}",
+        yield Finding(
+            "",
+            f"Queued behind {run.name}: {queued_names}",
             since=min(queued.created_at for queued in situation.queued_runs),
             impact="A cluster has one run at a time.",
         )
 
 
-def _pending_run_notices(run: Run) -> Iterator[Insight]:
+def _pending_run_notices(run: Run) -> Iterator[Finding]:
     if run.mutex_holder:
         yield _mutex_notice(run.mutex_holder, f"run {run.name} waits for it")
     elif run.blocked_reason:
-        yield Insight(level=Level.INFO, what=f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
+        yield Finding("", f"Run {run.name} is waiting: {run.blocked_reason}", since=run.created_at)
 
 
-def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Insight]:
+def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iterator[Finding]:
     """Yield a notice if a run would have to wait for the mutex. This takes a request, so only `explain` asks."""
     if situation.active_run:
         return
@@ -172,7 +174,7 @@ def read_mutex_notices(cluster: ManagementCluster, situation: Situation) -> Iter
         yield _mutex_notice(f"{situation.run_namespace}/{name}", "a run would wait for it")
 
 
-def _mutex_notice(holder: str, effect: str) -> Insight:
+def _mutex_notice(holder: str, effect: str) -> Finding:
     """Return the note about `holder` (NAMESPACE/NAME), with the commands to inspect or stop that Workflow."""
     namespace, _, name = printable(holder, 320).partition("/")
     inspect = inspection_remedy(f"wait for {name}, or check what it is doing", f"argo get -n {namespace} {name}")
@@ -182,19 +184,20 @@ def _mutex_notice(holder: str, effect: str) -> Insight:
         Risk.SAFEGUARDS,
     )
     message = f"Workflow {namespace}/{name} holds the cluster's mutex, so {effect}"
-    return Insight(level=Level.INFO, what=message, details=(message,), remedies=(inspect, stop))
+    return Finding("", message, remedies=(inspect, stop))
 
 
-def pending_pod_notices(situation: Situation) -> Iterator[Insight]:
+def pending_pod_notices(situation: Situation) -> Iterator[Finding]:
     """Warn if the run has started but its pod cannot, for example because of the image or a lack of Node capacity."""
     run = situation.active_run
     if run is None or run.phase == "Pending" or not run.blocked_reason:
         return
-    yield Insight(
+    yield Finding(
+        "",
+        f"A pod of run {run.name} cannot start: {run.blocked_reason}",
+        key=run.name,
         level=Level.WARNING,
-        what=f"Run {run.name} is waiting: {run.blocked_reason}",
         since=run.created_at,
-        headline=f"A pod of run {run.name} cannot start",
         remedies=(inspection_remedy("check the run's pods", _pods_command("describe", situation, run)),),
     )
 
@@ -203,7 +206,7 @@ def _pods_command(verb: str, situation: Situation, run: Run) -> str:
     return f"kubectl -n {situation.run_namespace} {verb} pods -l workflows.argoproj.io/workflow={run.name}"
 
 
-def failed_step_notices(situation: Situation) -> Iterator[Insight]:
+def failed_step_notices(situation: Situation) -> Iterator[Finding]:
     """Warn if the active run's step has failed for good, or waits for Argo to retry it."""
     run = situation.active_run
     if run is None or run.shutdown_strategy:  # a stop also ends the pod, but is no accident
@@ -222,21 +225,13 @@ def failed_step_notices(situation: Situation) -> Iterator[Insight]:
         yield _step_warning(_LOST_POD_KEY, run.step_with_lost_pod, headline, impact, wait_remedy)
 
 
-def _step_warning(key: str, step: StepResult, headline: str, impact: str, remedy: Remedy) -> Insight:
-    return Insight(
-        level=Level.WARNING,
-        key=key,
-        what=f"{headline}: {printable(step.argo_message, 200) or 'no message'}",
-        since=get_time(step.argo_node, "finishedAt"),
-        headline=headline,
-        impact=impact,
-        remedies=(remedy,),
-    )
+def _step_warning(key: str, step: StepResult, gist: str, impact: str, remedy: Remedy) -> Finding:
+    text = f"{gist}: {printable(step.argo_message, 200) or 'no message'}"
+    since = get_time(step.argo_node, "finishedAt")
+    gist = gist if key == RUN_ENDING_KEY else ""  # `watch` prints the failure when the run has ended
+    return Finding("", text, remedies=(remedy,), gist=gist, key=key, level=Level.WARNING, impact=impact, since=since)
 
 
-def adapt_notice_for_watch(notice: Insight) -> Insight:
+def adapt_notice_for_watch(notice: Finding) -> Finding:
     """Return the notice without the advice to run `watch`, and without the failure that `watch` prints at its end."""
-    if notice.key not in (RUN_ENDING_KEY, _LOST_POD_KEY):
-        return notice
-    text = notice.headline if notice.key == RUN_ENDING_KEY else notice.what
-    return notice.model_copy(update={"what": text, "commands": (), "remedies": ()})
+    return notice.brief if notice.key in (RUN_ENDING_KEY, _LOST_POD_KEY) else notice

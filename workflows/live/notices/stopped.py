@@ -8,7 +8,7 @@ that was requested, and whether a person stopped it. `lease_state.last_run` is h
 `lease_state.run_state` is what it saved.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from guards.core.advice.remedies.suggest import offered_repair_runs
 from guards.core.gate.machines.roster import is_departing
@@ -22,13 +22,14 @@ from guards.core.stops.lost_lease import LOSS_TEXT
 from guards.core.stops.pools import describe_stop, format_stop_time, has_lasting_effect
 from guards.core.undone import (
     FINISH_MACHINE_TEXT,
+    describe_pending_steps,
     describe_unfinished_steps,
     describe_unused_preparations,
 )
+from guards.core.verdict import Finding, Level
 from guards.core.wording.commands import explain_remedy
 from guards.shared.messages.remedies import Remedy, continue_remedy, new_run_remedy, safe_remedy
 from workflows.live.gate import are_all_pools_gated
-from workflows.live.insight import Insight, Level
 from workflows.live.last_failure import can_submit, last_failure
 from workflows.live.named_machine import last_named_machine
 from workflows.live.next_run import (
@@ -42,25 +43,24 @@ from workflows.live.replacements import known_open_replacements, unclaimed_freed
 from workflows.live.situation import Situation
 
 
-def stop_notices(situation: Situation) -> Iterator[Insight]:
+def stop_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a notice if the active run stops after its current machine, or if the rollout is stopped."""
     if situation.active_run:
         if situation.active_run.stops_after_machine and not situation.active_run.shutdown_strategy:
             message = f"Run {situation.active_run.name} stops after the current machine"
-            yield Insight(level=Level.INFO, rule="stopped", what=message, impact="It grants no further permit.")
+            yield Finding("stopped", message, impact="It grants no further permit.")
         elif not situation.active_run.shutdown_strategy:
             yield from recorded_stop_notices(situation)
         return
 
-    if has_work_left(situation.poll):
-        unfinished_steps = list_unfinished_steps(situation)
-        if stop_text := _describe_stop(situation, has_unfinished_steps=bool(unfinished_steps)):
-            yield _stop_notice(situation, (stop_text, *unfinished_steps))
-            return
-    yield from recorded_stop_notices(situation)
+    stop_text = _describe_stop(situation) if has_work_left(situation.poll) else ""
+    if stop_text:
+        yield _stop_notice(situation, stop_text)
+    else:
+        yield from recorded_stop_notices(situation)
 
 
-def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
+def recorded_stop_notices(situation: Situation) -> Iterator[Finding]:
     """Yield the stop in the Lease with the command that ends it, also if it holds nothing yet."""
     poll, record = situation.poll, situation.request_record
     if not has_lasting_effect(poll, record) or not are_all_pools_gated(poll.snapshot):
@@ -83,55 +83,49 @@ def recorded_stop_notices(situation: Situation) -> Iterator[Insight]:
             remedies = (new_run_remedy(next_run(situation), text="end the stop"),)
     elif not situation.active_run and stop_text:
         remedies = (*_repair_runs(situation), explain_remedy(poll))
-    yield Insight(
+    yield Finding(
+        "stopped",
+        message,
         level=Level.WARNING if remedies else Level.INFO,
-        rule="stopped",
-        what=message,
-        impact=_introduce(remedies),
-        headline=_headline(situation),
+        key=_stopped_run_name(situation),
         remedies=remedies,
     )
 
 
-def _describe_stop(situation: Situation, *, has_unfinished_steps: bool) -> str:
+def _describe_stop(situation: Situation) -> str:
     """Say what was stopped and when, or return "" if no stop concerns the work that is left."""
     record = situation.request_record
     stop_text = describe_stop(situation.poll, record)
     if stop_text and are_all_pools_gated(situation.poll.snapshot):  # without the gate, the rollout goes on
         return f"{stop_text[0].upper()}{stop_text[1:]}"
-    if record.stopped_at and record.run_ending is Ending.STOPPED and (stop_text or has_unfinished_steps):
+    if record.stopped_at and record.run_ending is Ending.STOPPED and (stop_text or list_unfinished_steps(situation)):
         return f"The last run was stopped{format_stop_time(record)}"
     return ""
 
 
-def _stop_notice(situation: Situation, details: tuple[str, ...]) -> Insight:
-    is_gated = are_all_pools_gated(situation.poll.snapshot)
-    headline = _headline(situation)
-    if finishable_replacements(situation):
-        headline += " in the middle of a machine"
+def _stop_notice(situation: Situation, stop_text: str) -> Finding:
+    """Return the stop with the steps that it has left undone. Each open replacement has a finding of its own."""
+    poll, hosts = situation.poll, unclaimed_freed_hosts(situation)
+    clauses = [stop_text]
+    for record in known_open_replacements(situation):
+        if record.removal_started_at:
+            clauses += describe_pending_steps(poll.parameters, record, hosts)
 
     failure = last_failure(situation)
     # If the run has failed, the notice about that failure gives the remedies.
     has_failed = failure is not None and not failure.result.is_stop
-    remedies = () if has_failed else remedies_after_stop(situation)
-    return Insight(
-        level=Level.WARNING if is_gated else Level.INFO,
-        rule="stopped",
-        what="; ".join(details),
-        impact=_introduce(remedies),
-        headline=headline,
-        details=details,
-        remedies=remedies,
+    return Finding(
+        "stopped",
+        "; ".join((*clauses, *_unused_preparations(situation))),
+        remedies=() if has_failed else remedies_after_stop(situation),
+        key=_stopped_run_name(situation),
+        level=Level.WARNING if are_all_pools_gated(poll.snapshot) else Level.INFO,
     )
 
 
-def _headline(situation: Situation) -> str:
-    return "The Lease was lost" if situation.request_record.stop.is_for_lost_lease else "The rollout was stopped"
-
-
-def _introduce(remedies: tuple[Remedy, ...]) -> str:
-    choices = ", or to ".join(remedy.text for remedy in remedies)
-    return f"To {choices}:" if remedies else ""
+def _stopped_run_name(situation: Situation) -> str:
+    run = situation.run
+    return run.name if run and run.result and run.result.is_stop else ""
 
 
 def _repair_runs(situation: Situation) -> list[Remedy]:
@@ -151,15 +145,15 @@ def finishable_replacements(situation: Situation) -> list[Replacement]:
 
 def list_unfinished_steps(situation: Situation) -> list[str]:
     """Return the steps that a stop has left out, and the before hooks of machines that were not removed."""
+    records, hosts = known_open_replacements(situation), unclaimed_freed_hosts(situation)
+    return [*describe_unfinished_steps(situation.poll.parameters, records, hosts), *_unused_preparations(situation)]
+
+
+def _unused_preparations(situation: Situation) -> Iterable[str]:
     staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
     run_state = situation.lease_state.run_state
     preparations = run_state.preparations if run_state else {}
-    unused_preparations = {name: preparation for name, preparation in preparations.items() if name in staying_names}
-
-    steps = describe_unfinished_steps(
-        situation.poll.parameters, known_open_replacements(situation), unclaimed_freed_hosts(situation)
-    )
-    return [*steps, *describe_unused_preparations(unused_preparations)]
+    return describe_unused_preparations({name: each for name, each in preparations.items() if name in staying_names})
 
 
 def remedies_after_stop(situation: Situation) -> tuple[Remedy, ...]:

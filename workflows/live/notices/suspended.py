@@ -8,11 +8,10 @@ suspension. A slot is a run's share of the `maxConcurrentClusters` semaphore.
 from collections.abc import Iterator
 
 from guards.core.gate.conditions.canary import hash_pool_specs
+from guards.core.verdict import Finding, Level
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.cli_hints import WORKFLOWS
 from guards.shared.messages.remedies import multi_command_remedy, safe_remedy
-from guards.shared.messages.text import split_clauses
-from workflows.live.insight import Insight, Level
 from workflows.live.next_run import cli_command, next_run
 from workflows.live.run import Run, SuspendedFor
 from workflows.live.situation import Situation
@@ -29,7 +28,7 @@ def resume_command(run: Run, namespace: str) -> str:
     return f"argo resume -n {namespace} {run.name}"
 
 
-def argo_suspension_notices(situation: Situation) -> Iterator[Insight]:
+def argo_suspension_notices(situation: Situation) -> Iterator[Finding]:
     run = situation.active_run
     if run is None or not run.is_suspended_in_argo:
         return
@@ -44,20 +43,17 @@ def argo_suspension_notices(situation: Situation) -> Iterator[Insight]:
         impact = "It was stopped, but cannot end or release the lock while it is suspended."
         remedies = [safe_remedy("stop the run again, which lifts the suspension", stop_command)]
     elif run.suspension and run.suspension.needs_approval:
-        impact = "Argo's Resume would also grant its pending approval. Lift only the suspension, or stop the run."
+        remedies[0] = safe_remedy("lift only the suspension", remedies[0].command)
+        impact = "Argo's Resume would also grant its pending approval."
     elif situation.poll.parameters.enforce:
-        impact = "It grants no permit, and newer runs stay queued. Resume it, or stop it."
+        impact = "It grants no permit, and newer runs stay queued."
     else:
-        impact = "It starts no further step, but Cluster API keeps replacing machines. Resume it, or stop it."
+        impact = "It starts no further step, but Cluster API keeps replacing machines."
 
-    consequence = split_clauses(impact)[0]  # without the advice, which the remedies repeat
-    details = (message, consequence)
-    yield Insight(
-        level=Level.WARNING, rule="suspended", what=message, impact=impact, remedies=tuple(remedies), details=details
-    )
+    yield Finding("suspended", message, level=Level.WARNING, impact=impact, remedies=tuple(remedies))
 
 
-def released_semaphore_notices(situation: Situation) -> Iterator[Insight]:
+def released_semaphore_notices(situation: Situation) -> Iterator[Finding]:
     """Yield a notice if the run has released the `maxConcurrentClusters` semaphore because of a failing check."""
     run = situation.active_run
     if run is None or run.suspension is None or run.suspended_for is not SuspendedFor.CHECK:
@@ -65,10 +61,10 @@ def released_semaphore_notices(situation: Situation) -> Iterator[Insight]:
 
     message = f"Run {run.name} has given up its slot, because a check keeps failing"
     impact = "It keeps evaluating its checks, and queues for a slot again once they pass."
-    yield Insight(level=Level.INFO, rule="check", what=message, since=run.suspension.started_at, impact=impact)
+    yield Finding("check", message, since=run.suspension.started_at, impact=impact)
 
 
-def delayed_work_notices(situation: Situation) -> Iterator[Insight]:
+def delayed_work_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of the queued runs that cannot start while the active one waits for approval."""
     run = situation.active_run
     if run is None or run.suspension is None or not run.suspension.needs_approval or not situation.queued_runs:
@@ -80,11 +76,11 @@ def delayed_work_notices(situation: Situation) -> Iterator[Insight]:
     message = f"{queued_names} cannot start while {run.name} waits for approval"
     impact = "Approve that run, or stop it."
     commands = (cli_command("stop", situation), next_run(situation))
-    yield Insight(
+    yield Finding(
+        "",
+        message,
         level=Level.WARNING,
-        what=message,
         since=run.suspension.started_at,
         impact=impact,
         remedies=(multi_command_remedy("to replace the run with a newer one", commands),),
-        details=(message, *split_clauses(impact)),
     )

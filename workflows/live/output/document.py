@@ -11,7 +11,7 @@ from pydantic import Field
 from guards.core.request_record import Origin
 from guards.parameters import Scope
 from workflows.live.base_document import Document
-from workflows.live.insight import Insight
+from workflows.live.output.findings import Findings
 from workflows.live.output.gate_status import GateStatus
 from workflows.live.progress import (
     Delay,
@@ -139,7 +139,7 @@ class Status(Document):
     run: RunStatus | None
     pools: tuple[PoolStatus, ...]
     machines: tuple[MachineStatus, ...]
-    insights: tuple[Insight, ...]
+    insights: Findings
     gate: GateStatus | None = None
     """The state of the admission gate; null in watch mode."""
     certificates_expire_at: datetime | None = None

@@ -1,21 +1,24 @@
 """Rendering of a Status as text, for a terminal of any width or a pipe.
 
-The output has a header, tables of the pools, machines and open replacements, and then the notices (`Insight`).
+The output has a header, tables of the pools, machines and open replacements, and then the findings, with
+the ways out that lose nothing. `explain` has the others.
 All ages count up to `status.looked_at`, the time of the poll.
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.request_record import Origin
-from guards.core.verdict import Finding
+from guards.core.verdict import Finding, Level
 from guards.core.wording.phrases import join_truncated
 from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
-from guards.shared.messages.remedies import Purpose, Remedy, Risk
-from guards.shared.messages.sentences import as_sentence, group_instructions, revert_introduction, with_connecting_words
-from guards.shared.messages.text import printable, split_clauses
-from workflows.live.insight import Insight, Level
+from guards.shared.messages.layout import is_command_line, lay_out, leave_risks_to_explain
+from guards.shared.messages.remedies import Remedy
+from guards.shared.messages.sentences import group_instructions, with_connecting_words
+from guards.shared.messages.text import printable
+from workflows.live.diagnosis import ways_out
 from workflows.live.output.document import MachineStatus, RunStatus, Status
 from workflows.live.output.gate_status import GateStatus
 from workflows.live.progress import STEADY_PHASES, Phase
@@ -43,55 +46,20 @@ def render_status(status: Status, width: int, *, wide: bool = False) -> Iterator
     yield from _pool_table(status, width)
     yield from _machine_table(status, width, wide)
     yield from _replacement_table(status, width)
-    yield from _notices(status, width)
+    yield from _diagnosis(status, width)
 
 
-def _notices(status: Status, width: int) -> Iterator[StyledLine]:
-    """Yield each notice with the commands that no earlier one has, and then once where the other remedies are."""
-    printed: set[str] = set()
-    needs_explain = False
-    for full_notice in status.insights:
-        notice = _without_alternatives(full_notice, status.explain)
-        needs_explain |= status.explain in notice.commands
-        commands = tuple(command for command in notice.commands if command != status.explain)
-        if printed.issuperset(commands):  # a part of a sequence is never left out
-            commands = ()
-            if notice.impact.endswith(":"):
-                notice = notice.model_copy(update={"impact": f"{notice.impact} see above."})
-        printed.update(commands)
+def _diagnosis(status: Status, width: int) -> Iterator[StyledLine]:
+    for finding in status.insights:
         yield _BLANK_LINE
-        headline, *details = split_clauses(printable(notice.what, _MAX_MESSAGE_CHARS)) or [""]
-        notice = notice.model_copy(update={"what": headline, "commands": commands})
-        yield from render_notice(notice, status.looked_at, width, () if notice.choices else details)
-    if needs_explain:
-        yield _BLANK_LINE
-        yield "To see what to do:", _PLAIN_STYLE
-        yield f"    {with_invoked_name(status.explain)}", COMMAND_STYLE
+        yield from render_finding(replace(finding, remedies=()), status.looked_at, width)
 
-
-def _without_alternatives(notice: Insight, explain_command: str) -> Insight:
-    """Return the notice with its cause in place of a text that includes advice.
-
-    A sole remedy stays if it is one step that loses nothing, such as an approval, or if it finishes a revert, for which
-    the plain run of another notice must not be mistaken. Any others are left to `explain`.
-    """
-    if not notice.cause or notice.choices:
-        return notice
-    update: dict[str, object] = {"what": notice.cause}
-    remedies = [remedy for remedy in notice.remedies if remedy.purpose is not Purpose.EXPLAIN]
-    sole = remedies[0] if len(remedies) == 1 else None
-    if sole and (sole.finishes_a_revert or (sole.loss is Risk.NOTHING and not sole.first)):
-        update |= {"impact": f"{notice.impact} {_instruction(sole)}".lstrip(), "commands": sole.commands}
-    elif notice.remedies:
-        update["commands"] = (explain_command,)
-    return notice.model_copy(update=update)
-
-
-def _instruction(remedy: Remedy) -> str:
-    text = "; ".join(text for text, _ in group_instructions(remedy))
-    if remedy.finishes_a_revert:
-        text = f"{revert_introduction(remedy)}, {text}"
-    return as_sentence(text)[:-1] + (":" if remedy.commands else ".")
+    _, *lines = lay_out("", leave_risks_to_explain(ways_out(status.insights), status.explain))
+    for line in map(with_invoked_name, lines):
+        if is_command_line(line):
+            yield line, COMMAND_STYLE
+        else:
+            yield from _styled(wrap_text(line, width, " " * 4) or [""])
 
 
 def _header(status: Status) -> Iterator[StyledLine]:
@@ -134,7 +102,7 @@ def _run_line(run: RunStatus, status: Status) -> str:
     if run.exit is not None:
         ago = format_rough_duration(now - (run.ended_at or now))
         line = f"run {run.name} ended {ago} ago with exit code {run.exit}"
-        is_explained = any(notice.ended_run == run.name for notice in status.insights)
+        is_explained = any(notice.key == run.name for notice in status.insights)
         return line if is_explained else f"{line}: {run.gist}"
 
     age = format_rough_duration(now - run.created_at)
@@ -275,23 +243,3 @@ def instructions(remedies: Sequence[Remedy]) -> Iterator[tuple[str, tuple[str, .
         for position, (text, commands) in enumerate(group_instructions(remedy)):
             sentence = (text if position else connecting_words + text).rstrip(".:, ")
             yield sentence[:1].upper() + sentence[1:] + (":" if commands else "."), commands
-
-
-def render_notice(
-    notice: Insight, now: datetime | None, width: int, details: Sequence[str] = ()
-) -> Iterator[StyledLine]:
-    """Yield a notice's message, details, impact, choices and commands. With `now`, it says how long it has lasted."""
-    mark, style = LEVEL_MARKS[notice.level]
-    message = printable(notice.cause if notice.choices else notice.what, _MAX_MESSAGE_CHARS)
-    if notice.since and now:
-        message += f" (for {format_rough_duration(now - notice.since)})"
-    if notice.rule and not message.endswith(f"[{notice.rule}]"):
-        message += f" [{notice.rule}]"
-
-    yield from _styled(wrap_text(f"{mark} {message}", width), style)
-    for line in (*map(as_sentence, details), notice.impact):
-        yield from _styled(wrap_text(f"  {line}", width))
-    for choice in notice.choices:
-        yield from _styled(wrap_text(f"  - {printable(choice, _MAX_MESSAGE_CHARS)}", width, " " * 4))
-    for command in notice.commands:
-        yield f"    {with_invoked_name(command)}", COMMAND_STYLE

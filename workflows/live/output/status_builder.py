@@ -18,7 +18,7 @@ from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, is_available, max_unavailable_in
 from guards.core.rollout.tracking.completion import describe_machine_wait
 from guards.core.stops.pools import is_all_work_stopped
-from guards.core.verdict import Result
+from guards.core.verdict import Finding, Result
 from guards.kube.fields import get_label
 from guards.probes.bare_metal.hosts import INVENTORY_READERS
 from guards.shared.admission import SCALE_DOWN_STEP_LABEL
@@ -26,9 +26,8 @@ from guards.shared.messages import sentences
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 from guards.shared.versions import scan_version
-from workflows.live.insight import Insight, sort_by_severity
+from workflows.live.diagnosis import diagnose
 from workflows.live.next_run import cli_command
-from workflows.live.notices.collect import collect_notices
 from workflows.live.output.document import MachineStatus, PoolStatus, RunStatus, Safeguards, Status, TimeLeft
 from workflows.live.output.gate_status import build_gate_status
 from workflows.live.progress import (
@@ -48,7 +47,7 @@ from workflows.safeguards import find_disabled_safeguards
 _MAX_SUMMARY_LENGTH = 300  # of a run's status message in `status` and `runs`
 
 
-def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -> Status:
+def build_status(situation: Situation, volume_notices: Iterable[Finding] = ()) -> Status:
     """Build the status of one poll. `volume_notices` come from the caller, because they take extra API requests."""
     snapshot = situation.poll.snapshot
     old_versions, target_versions = _old_and_target_versions(snapshot)
@@ -69,7 +68,7 @@ def build_status(situation: Situation, volume_notices: Iterable[Insight] = ()) -
         run=run_status,
         pools=tuple(_pool_status(situation, pool) for pool in pools),
         machines=tuple(_machine_status(situation, machine) for machine in _sorted_machines(situation.poll)),
-        insights=sort_by_severity((*collect_notices(situation), *volume_notices)),
+        insights=diagnose(situation, others=volume_notices),
         safeguards=_summarize_safeguards(situation),
         gate=build_gate_status(situation, situation.poll_with_run_scope),
         certificates_expire_at=certificate_rotation.expires_at if certificate_rotation else None,
