@@ -87,7 +87,8 @@ def build_advice(
 def _lines_of(finding: Finding) -> list[str]:
     """Return a line for each clause of the cause and the impact. The first cites the rule, as in `[budget]`."""
     first, *rest = split_clauses(finding.cause) or [""]
-    return [as_sentence(first).removesuffix(".") + rule_tag(finding), *rest, *split_clauses(finding.impact)]
+    sentence = as_sentence(first)
+    return [sentence[:-1] + rule_tag(finding) if finding.rule else sentence, *rest, *split_clauses(finding.impact)]
 
 
 def _remedies(situation: Situation, findings: Sequence[Finding]) -> tuple[Remedy, ...]:

@@ -163,7 +163,7 @@ def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_t
 @pytest.mark.parametrize("width", [60, 80, 140])
 def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width: int) -> None:
     lines = list(render_status(build_status(reader(SITUATIONS["breach"]()).poll()), width))
-    assert [line for line, _ in lines if len(line) > width and not line.startswith("    kubectl ")] == []
+    assert [line for line, _ in lines if len(line) > width and not line.startswith("      kubectl ")] == []
 
 
 def test_kubernetes_versions_are_listed_in_numeric_order_without_duplicates() -> None:

@@ -202,7 +202,6 @@ def deadlock_notices(situation: Situation) -> Iterator[Finding]:
         level=Level.WARNING,
         impact="Waiting does not end this.",
         remedies=tuple(offered_remedies),
-        avoid=("Do not wait for it to end by itself.",),
     )
 
 

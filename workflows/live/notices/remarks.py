@@ -27,9 +27,10 @@ def open_remediation_notices(situation: Situation) -> Iterator[Finding]:
 def run_log_notices(situation: Situation) -> Iterator[Finding]:
     """Yield each warning or note that a run would log, except those that `status` already shows elsewhere."""
     already_reported = {*report_gate_state(situation.poll), *find_blocked_deletions(situation)}
+    # A pause and an outage have sources of their own, and `newest-spec` belongs only in a run's log.
+    left_out = ("paused", "newest-spec", *(["G4"] if is_cluster_unreachable(situation.poll.snapshot) else []))
     for finding in collect_info_findings(situation.poll):
-        # `paused_pool_notices` reports the rule `paused`, and `newest-spec` belongs only in a run's log.
-        if finding not in already_reported and finding.rule not in ("paused", "newest-spec"):
+        if finding not in already_reported and finding.rule not in left_out:
             yield with_rule_level(finding)
 
 
@@ -41,12 +42,12 @@ def unreachable_cluster_notices(situation: Situation) -> Iterator[Finding]:
     cluster = situation.poll.snapshot.cluster
     if is_cluster_unreachable(situation.poll.snapshot):
         describe = kubectl(situation.poll, f"describe {CLUSTERS} {cluster.name}")
-        cause = f": {ENDPOINT_CAUSE}" if may_have_lost_endpoint(situation.poll) else ""
+        cause = ENDPOINT_CAUSE if may_have_lost_endpoint(situation.poll) else cluster.remote_connection_message
         yield Finding(
             "G4",
-            f"Cluster API cannot reach workload cluster {cluster.name}{cause}",
+            f"Cluster API cannot reach workload cluster {cluster.name}: {cause}".removesuffix(": "),
             level=Level.WARNING,
-            impact="Machine conditions may be stale. Check that cluster's API server.",
+            impact="Machine conditions may be stale.",
             remedies=(
                 inspection_remedy("check the network and the load balancer, then the API servers and etcd", describe),
             ),
