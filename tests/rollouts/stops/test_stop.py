@@ -170,7 +170,7 @@ def test_superseded_run_hides_no_failure(has_expired):
     if has_expired:
         lab.drop_workflow("run-1")
     lab.add_run("repeated", *SUPERSEDED, tcpGeneration="1")
-    assert lab.cli("explain").text.startswith("The last run failed")
+    assert lab.cli("explain").text.startswith("Run run-1 failed: ")
 
 
 def test_storage_step_is_told_from_a_hook():

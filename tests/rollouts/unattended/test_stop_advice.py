@@ -41,7 +41,7 @@ def test_plan_says_that_the_run_for_another_pool_ends_the_stop(install):
     site = release_control_plane(stopped(install, has_trigger=False))
     site.push("cp")
     site.live(PASS)
-    assert "That run ends the stop, and rolls out MachineDeployment w" in cli(site, "plan")
+    assert "which ends the stop and rolls out MachineDeployment w" in " ".join(cli(site, "plan").split())
 
 
 def test_repair_announces_only_itself(install):

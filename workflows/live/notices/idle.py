@@ -14,6 +14,7 @@ import shlex
 from collections.abc import Iterator
 
 from guards.core.advice.remedies.skipping import find_stored_record, skip_or_close_remedies
+from guards.core.advice.remedies.stopped_pools import with_stop_warnings
 from guards.core.freed import FreedHost
 from guards.core.gate.conditions.faults import machines_to_go_again
 from guards.core.gate.conditions.node_tests import accept_untested_remedy, describe_untested, last_untested_names
@@ -132,7 +133,9 @@ def _held_rollout_notice(
         if pool_plan.allowed_removals and not last_untested_names(situation.poll):
             impact = f"{pool_plan.allowed_removals[0]} goes next, once a run permits it."
             break
-    return Finding("", message, level=Level.WARNING, impact=impact, remedies=submit_remedies)
+    return Finding(
+        "", message, level=Level.WARNING, impact=impact, remedies=with_stop_warnings(situation.poll, submit_remedies)
+    )
 
 
 def _names_to_go_again(poll: Poll) -> str:

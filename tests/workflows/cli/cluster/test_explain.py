@@ -93,29 +93,29 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
     "soak": (soaking, "The rollout is waiting for a soak time to end.", "soaks for 2h"),
     "hook": (
         pending_hook,
-        "The rollout was stopped in the middle of a machine.",
+        "The rollout of MachineDeployment storage was stopped",
         "the afterMachine hooks of storage-1",
     ),
-    "check": (failing_check, "A health check holds the rollout.", "--replace storage-4"),
-    "failed run": (failed_run, f"The last run failed, and {CP}-4 is not available.", f"{SUBMIT} --acknowledge"),
-    "deadlock": (deadlock, f"The rollout is deadlocked, and {SECOND}-3 is not available.", "lost, set replicas"),
-    "refused": (lost_host, "A run cannot start while a failed machine uses up the budget.", "If the host of"),
-    "budget": (two_workers_down, "More machines are unavailable than the budget allows.", "--data-exists-elsewhere"),
+    "check": (failing_check, "storage-2 is held: check storage is failing", "--replace storage-4"),
+    "failed run": (failed_run, f"Run {RUN} failed: control-plane: no progress", f"{SUBMIT} --acknowledge"),
+    "deadlock": (deadlock, f"waits for {SECOND}-3 to become available [deadlock]", "lost, set replicas"),
+    "refused": (lost_host, f"{SECOND}-3 down and not being replaced, budget 1 is already used up", "If the host of"),
+    "budget": (two_workers_down, "2 machines are not Ready (storage-2, storage-3)", "--data-exists-elsewhere"),
     "hold": (
         on_hold,
-        "An operator has put the rollout on hold.",
+        "storage-1 is held: annotation capi-rollout/hold is",
         "annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-",
     ),
 }
 
 
 @pytest.mark.parametrize("name", SITUATIONS)
-def test_explain_leads_with_one_sentence_and_keeps_lines_short_and_commands_apart(lab: Enforced, name: str) -> None:
-    prepare, first, phrase = SITUATIONS[name]
+def test_explain_leads_with_the_cause_and_keeps_lines_short_and_commands_apart(lab: Enforced, name: str) -> None:
+    prepare, cause, phrase = SITUATIONS[name]
     prepare(lab)
     print(text := lab.cli("explain").stdout)
     headline, *lines = text.splitlines()
-    assert headline == first
+    assert cause in headline
     assert phrase in text
     commands = [line for line in lines if line.startswith("      ")]
     assert all(line.split()[0] in ("capi-rollout", "kubectl", "argo", "talosctl") for line in commands)

@@ -179,7 +179,8 @@ def test_cli_offers_a_repair_run_and_no_override_if_too_many_machines_are_down(l
     for name in down:
         faults.not_ready(lab.person, name)
     lab.person.advance(900)
-    assert any(" explain " in command for command in insights(lab)["G2"]["commands"])
+    assert "--data-exists-elsewhere" not in (status := lab.cli("status").stdout)
+    assert status.endswith("capi-rollout explain --cluster homelab\n")
     assert f"--replace {down[0]} --data-exists-elsewhere" in lab.cli("explain").stdout
     assert not any("gate open" in text for text in screens(lab))
 

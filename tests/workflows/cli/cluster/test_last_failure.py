@@ -1,5 +1,6 @@
 """`explain` cites the reason for which the last run was refused or failed, for as long as it applies."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -46,8 +47,7 @@ def ended_with(lab: Enforced, code: Exit, message: str, step: str = "workers") -
 
 def test_refused_talos_configuration_is_cited_instead_of_advising_a_new_run(typo: Enforced) -> None:
     text = typo.cli("explain").stdout
-    assert text.startswith("The last run was refused: the Talos configuration is invalid.\n")
-    assert "talosVersion is not a version" in text
+    assert re.match(r"Run \S+ was refused: .*talosVersion is not a version.* \[talos-config\]\n", text)
     assert " submit --" not in text
     assert "goes next" not in text
     assert [each["level"] for each in typo.document("status")["insights"] if each["rule"] == "talos-config"] == [
@@ -112,7 +112,7 @@ def test_every_kind_of_failure_is_cited_until_a_spec_changes(
     assert "kubectl delete" not in text
     assert any(cause in each["what"] for each in lab.document("plan")["insights"])
     lab.person.change_pool_spec(FIRST, config="3")
-    assert cause not in lab.cli("explain").stdout.replace(f"At that time: {cause}", "")  # that line is only history
+    assert cause not in re.sub(r"  - Earlier, at .*", "", lab.cli("explain").stdout)  # that line is only history
     assert not any(cause in each["what"] for each in lab.document("plan")["insights"])
 
 

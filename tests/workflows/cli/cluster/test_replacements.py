@@ -19,7 +19,6 @@ from tests.support.simulator import permit_edits
 from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN
 from tests.workflows.cli.cluster.test_fleet import configure, states
-from workflows.live.output.document import Status
 from workflows.status.show import describe_changes
 
 pytestmark = pytest.mark.thorough
@@ -126,10 +125,10 @@ def test_status_suggests_submitting_a_run_if_a_machine_was_deleted_while_no_run_
 
 def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes(lab: Enforced) -> None:
     fail_after_the_last_machine(lab)
-    before = Status.model_validate(lab.document("status"))
+    before = build_status(reader(lab.person).poll())
     assert f"replacement of {LAST}  waits for check storage (failing)" in describe_changes(None, before)
     permit_edits.patch(lab.person, replacements={})
-    assert f"replacement of {LAST}  closed" in describe_changes(before, Status.model_validate(lab.document("status")))
+    assert f"replacement of {LAST}  closed" in describe_changes(before, build_status(reader(lab.person).poll()))
 
 
 def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_successor(lab: Enforced) -> None:
@@ -167,6 +166,6 @@ def test_explain_lists_an_open_replacement_once_after_a_stop(lab: Enforced) -> N
     supervise(lab, 30, lambda: lab.person.find("Machine", old) is not None)
     lab.cli("stop")
     lab.person.drop_workflow(RUN)
-    details = lab.cli("explain").stdout.partition("Details:")[2]
-    assert "[stopped]" in details
-    assert details.count(f"replacement of {old}") == 1
+    text = lab.cli("explain").stdout
+    assert text.splitlines()[0].endswith("[stopped]")
+    assert text.partition("Details:")[2].count(f"replacement of {old}") == 1

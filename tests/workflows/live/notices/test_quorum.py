@@ -90,7 +90,9 @@ def explained(case: str) -> tuple[str, tuple[str, ...]]:
 def test_explain_leads_with_lost_quorum_only_if_etcd_has_probably_lost_it(case: str) -> None:
     text, commands = explained(case)
     if CASES[case][-1]:
-        assert text.startswith("etcd has probably lost quorum: bring a control-plane node back, and delete nothing.\n")
+        assert text.startswith(
+            "etcd has probably lost quorum: bring a control-plane node back, and delete nothing [quorum]\n"
+        )
         assert all(" describe " in each or "/paused=true" in each for each in commands)
     else:
         assert "quorum" not in text

@@ -2,6 +2,8 @@
 logs or API objects.
 """
 
+import re
+
 import pytest
 
 from ci.cluster import images, pods
@@ -54,7 +56,7 @@ def test_typo_in_a_talos_patch_removes_no_machine_and_the_corrected_patch_rolls_
     assert CAUSE in " ".join(plan.stdout.split())
     assert PLANTED not in plan.stdout + plan.stderr + published(lab)
     explained = lab.cli("explain")
-    assert explained.startswith("The last run was refused: the Talos configuration is invalid.")
+    assert re.match(r"Run \S+ was refused: .* \[talos-config\]\n", explained.replace("\n    ", " ")), explained
     assert "machine.instal" in explained
     assert " submit --" not in explained
     assert PLANTED not in explained
