@@ -19,6 +19,7 @@ from tests.support.simulator import permit_edits
 from tests.support.status.screens import SCHEMA
 from tests.support.status.world import RUN
 from tests.workflows.cli.cluster.test_fleet import configure, states
+from workflows.live.output.document import Status
 from workflows.status.show import describe_changes
 
 pytestmark = pytest.mark.thorough
@@ -125,10 +126,12 @@ def test_status_suggests_submitting_a_run_if_a_machine_was_deleted_while_no_run_
 
 def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes(lab: Enforced) -> None:
     fail_after_the_last_machine(lab)
-    before = build_status(reader(lab.person).poll())
+    before = Status.model_validate(lab.document("status") | {"insights": []})
     assert f"replacement of {LAST}  waits for check storage (failing)" in describe_changes(None, before)
     permit_edits.patch(lab.person, replacements={})
-    assert f"replacement of {LAST}  closed" in describe_changes(before, build_status(reader(lab.person).poll()))
+    assert f"replacement of {LAST}  closed" in describe_changes(
+        before, Status.model_validate(lab.document("status") | {"insights": []})
+    )
 
 
 def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_successor(lab: Enforced) -> None:

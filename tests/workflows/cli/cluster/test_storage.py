@@ -37,7 +37,7 @@ def test_explain_starts_with_missing_copies_and_keeps_the_rest(lab: Enforced, wo
     assert FEWER not in before["headline"]
     assert after["headline"].startswith(FEWER)
     assert "2 of 3 instances" in after["headline"]
-    assert any("pg-2" in each for each in after["details"])
+    assert "pg-2" in after["headline"]
     assert before["headline"].rstrip(".") in [each.rstrip(".") for each in after["details"]]
     assert after["remedies"][1:] == before["remedies"]
     assert commands_in(lab.cli("explain").stdout)[0] == "kubectl -n db describe clusters.postgresql.cnpg.io pg"
@@ -53,7 +53,7 @@ def test_a_lost_quorum_comes_even_before_missing_copies(lab: Enforced, world: Wo
     after = lab.document("explain")
     assert "quorum" in before["headline"]
     assert (after["headline"], after["remedies"]) == (before["headline"], before["remedies"])
-    assert any("pg-2" in each for each in after["details"])
+    assert "pg-2" in after["headline"]
 
 
 def test_explain_reports_storage_that_it_cannot_read_as_unknown(lab: Enforced) -> None:
