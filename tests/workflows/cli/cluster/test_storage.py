@@ -53,7 +53,7 @@ def test_a_lost_quorum_comes_even_before_missing_copies(lab: Enforced, world: Wo
     after = lab.document("explain")
     assert "quorum" in before["headline"]
     assert (after["headline"], after["remedies"]) == (before["headline"], before["remedies"])
-    assert "pg-2" in after["headline"]
+    assert any("pg-2" in each for each in after["details"])
 
 
 def test_explain_reports_storage_that_it_cannot_read_as_unknown(lab: Enforced) -> None:
