@@ -49,6 +49,8 @@ def failed_run_notices(situation: Situation, present_rules: Collection[str] = ()
         return
 
     causes = [cause for cause in failure.causes if cause.rule not in present_rules]
+    if failure.result.label == Decision.UNHEALTHY and present_rules and not failure.is_repair_run:
+        causes = []  # preflight has cited no rule for the machines that are down
     is_harmless = failure.was_stopped or failure.exit is Exit.INTERRUPTED
     needs_attention = causes and has_work_left(situation.poll) and not is_harmless
     yield Finding(

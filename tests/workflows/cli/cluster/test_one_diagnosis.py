@@ -36,6 +36,7 @@ def test_three_workers_down_are_one_cause_and_no_reason_to_revert(
 
     assert text.splitlines()[0] == f"workers: 3 machines are not Ready ({', '.join(WORKERS)}), 1 allowed [G2]"
     assert (text.count("3 machines"), text.count("allowed"), text.count("budget")) == (1, 1, 0)
+    assert ("failed:" not in text, f"Run {RUN} failed" in text) == (True, has_run_failed)
     assert set(Counter(commands_in(text)).values()) == {1}
     assert text.count("kubectl ") + text.count("capi-rollout ") == len(commands_in(text))
     assert "revert" not in text
