@@ -22,7 +22,6 @@ from guards.core.lease_state import LeaseState
 from guards.core.observations import LifecycleStage
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
-from guards.shared.speed import remember_last
 
 _MAX_RESTART_GAP = timedelta(minutes=5)
 """The most time that a pod restart can add to a run's timers.
@@ -74,7 +73,6 @@ def _keep_whole_run_fields(run_state: RunState) -> RunState:
     return RunState(**{name: getattr(run_state, name) for name in _WHOLE_RUN_FIELD_NAMES})
 
 
-@remember_last
 def extract_persisted_state(run_state: RunState) -> RunState:
     """Return the part of the run state that a restarted pod could not rebuild from the cluster.
 

@@ -6,7 +6,7 @@ There are two clocks. `Poll.now` is the pod's, whereas the timestamps of Kuberne
 server's, `Snapshot.server_time`. Use `timestamp_age` for those.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from itertools import chain
@@ -17,7 +17,6 @@ from guards.core.rotation import has_other_removals
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES, AutomaticRuns, Parameters, Scope
 from guards.shared.runs import RunKind
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _NO_TIME = timedelta(0)
@@ -36,7 +35,10 @@ an old version.
 
 @dataclass(frozen=True)  # no slots=True: it has cached properties
 class Poll(Memoizing):
-    """The input of a rule: the cluster snapshot, the run state and the run's parameters."""
+    """The input of a rule: the cluster snapshot, the run state and the run's parameters.
+
+    A poll caches what the rules derive from these three, and never passes that on to another poll.
+    """
 
     snapshot: Snapshot
     run_state: RunState  # already updated with this poll
@@ -194,26 +196,8 @@ class Poll(Memoizing):
         return self.parameters.workers_timeout
 
     def with_run_state(self, **changes: Any) -> Poll:
-        """Return a copy of this poll with some fields of its run state changed.
-
-        Values cached on the poll are not recomputed. Change only fields that cannot affect them, such as counters of
-        consecutive polls.
-        """
-        if all(getattr(self.run_state, name) is value for name, value in changes.items()):
-            return self
-        return self._copy(replace(self.run_state, **changes), keeps_results=True)
-
-    def with_other_run_state(self, run_state: RunState) -> Poll:
-        """Return a copy of this poll with another run state. If that differs, the rules are evaluated again."""
-        return self._copy(run_state, keeps_results=bool(self.memoized_results) and run_state == self.run_state)
-
-    def _copy(self, run_state: RunState, *, keeps_results: bool) -> Poll:
-        poll = Poll(self.snapshot, run_state, self.parameters)
-        results = self.memoized_results.copy() if keeps_results else {}
-        vars(poll).update(scopes=self.scopes, memoized_results=results)
-        if run_state.workflow is self.run_state.workflow:  # it decides which pools the run covers
-            vars(poll).update(pools=self.pools, machines=self.machines)
-        return poll
+        """Return a new poll, with some fields of the run state changed. The rules are evaluated again for it."""
+        return Poll(self.snapshot, replace(self.run_state, **changes), self.parameters)
 
 
 def max_unavailable_in(poll: Poll, *scopes: Scope) -> int:

@@ -49,7 +49,7 @@ class Departure:
     """The result of each `beforeMachine` hook, by hook name."""
 
 
-@dataclass(frozen=True, kw_only=True)  # no slots=True, so that `speed.replace` copies it quickly
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Replacement:
     """The record of one machine's replacement.
 

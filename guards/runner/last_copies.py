@@ -5,6 +5,8 @@ is already down. One that fails later is judged by the ordinary rules. The next 
 that has recovered is taken off again here.
 """
 
+from dataclasses import replace
+
 from guards.core.checkpoint import with_history
 from guards.core.gate.machines.accounting import gate_of
 from guards.core.gate.machines.damage import recorded_last_copies
@@ -20,7 +22,7 @@ def keep_last_copies(cluster: ManagementCluster, poll: Poll, lease_state: LeaseS
     # After a move, the Cluster has no status until all its Machines have arrived.
     if lease_state.last_run or not (poll.parameters.enforce and poll.snapshot.cluster.control_plane_initialized):
         return
-    listed = recorded_last_copies(poll.with_other_run_state(with_history(poll.run_state, lease_state)))
+    listed = recorded_last_copies(replace(poll, run_state=with_history(poll.run_state, lease_state)))
     if lease_state.lacks_last_copies:
         replace_last_copies(cluster, poll.parameters, frozenset(), frozenset(machine.name for machine in listed))
         return

@@ -16,6 +16,7 @@ A host is *occupied* while its Machine exists, and *vacated* once that is gone.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 
 from guards.core.freed import FreedHost, HostStage, ServerState
@@ -39,7 +40,6 @@ from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.preconditions import Probe
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _MAX_TRACKED_HOSTS = 20

@@ -33,7 +33,6 @@ from guards.kube.migrations.lease import migrate_outcome, migrate_request_record
 from guards.kube.migrations.newer import NewerFormat, lost_keys, refuse_unknown_keys
 from guards.kube.migrations.remedies import migrate_remedies
 from guards.kube.ports import Object
-from guards.shared.speed import remember_last
 from guards.shared.stored import stored_key, type_adapter
 
 PREFIX = "capi-rollout/"
@@ -300,7 +299,6 @@ def _dump_progress(lease_state: LeaseState) -> str | None:
     return f'{{"run": {run}, "step": {step}, "memory": {_dump_run_state(lease_state.run_state)}}}'
 
 
-@remember_last  # most writes only renew the Lease
 def _dump_run_state(run_state: RunState) -> str:
     return json.dumps(json.loads(type_adapter(RunState).dump_json(run_state, by_alias=True, exclude_defaults=True)))
 

@@ -6,6 +6,7 @@ may go. The proof decides instead, and `removal_checks` postpones the checks. Th
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.conditions.named_machine import give_up_remedy
@@ -20,7 +21,6 @@ from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy
-from guards.shared.speed import replace
 
 TIME_TO_PROVE = timedelta(minutes=5)
 """For how long after a failure a missing proof pages nobody. The storage must notice it, and a database fail over."""

@@ -10,6 +10,7 @@ delays its removal until that is long enough. This applies to a *broken* machine
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.health import needs_no_wait
@@ -21,7 +22,6 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.core.wording.phrases import join_machine_names
 from guards.shared.durations import format_duration
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 MAX_CONFIRMATION_TIME = timedelta(minutes=5)

@@ -8,6 +8,7 @@ A missing heartbeat only causes a wait. A machine counts as down or broken only 
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.removals import Loss, Removal
@@ -21,7 +22,6 @@ from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Remedy, Risk, new_run_remedy, safe_remedy
-from guards.shared.speed import replace
 
 # The keys of the waits that concern no single Node.
 _DISCONNECTED_KEY = "disconnected"

@@ -14,6 +14,7 @@ Only the word for a machine that is down counts while another one is unavailable
 """
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.conditions.dead_workers import TIME_TO_PROVE, copy_proof_waits, needs_proof, word_remedy
@@ -37,7 +38,6 @@ from guards.core.wording.phrases import join_truncated, names_with_verb
 from guards.shared.check_specs import Check
 from guards.shared.messages.remedies import Remedy, Risk, safe_remedy
 from guards.shared.runs import RunKind
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _SILENT_FAULT_DELAY = timedelta(seconds=90)

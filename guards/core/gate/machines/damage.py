@@ -5,6 +5,8 @@ For example, w-1 and w-2 are down when the run begins, so it may replace them. I
 The run state stores the damage as `repair_target_uids`, which is None until a repair run has polled once.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.machines.accounting import find_excess_machines
 from guards.core.gate.machines.emptiness import has_never_served
 from guards.core.gate.machines.order import exclude_deleting, sort_by_deletion_order
@@ -14,7 +16,6 @@ from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll, find_unavailable_machines, is_available
 from guards.core.run_state import RunState
 from guards.parameters import Scope
-from guards.shared.speed import replace
 
 
 def damaged_uids(poll: Poll) -> frozenset[str]:

@@ -15,6 +15,7 @@ Becoming Ready does not end this protection at once, because a failing host can 
 available for `RECOVERY_PERIOD`.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.accounting import gate_of
@@ -36,7 +37,6 @@ from guards.core.replacements import Replacement
 from guards.core.run_state import RunState
 from guards.core.wording.phrases import names_with_verb
 from guards.parameters import Scope
-from guards.shared.speed import replace
 from guards.shared.storage import Disks
 from guards.shared.values import Ready
 

@@ -13,6 +13,8 @@ Below, `record` is the replacement as of this poll, `previous` is the version th
 is the `permitted_departure` of that version.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.machines.accounting import gate_of, machines_pending_removal
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import without_withdrawn_removal
@@ -27,7 +29,6 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready
 from guards.core.replacements import Departure, Replacement
 from guards.shared.argo.hooks import Phase
-from guards.shared.speed import replace
 
 
 def with_pending_hooks(poll: Poll, record: Replacement) -> Replacement:

@@ -6,13 +6,14 @@ up after two minutes. The leftover member still counts towards the quorum, and e
 The record stores the member's ID from before the delete, because the successor may get the same name and address.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.machines.etcd_evidence import has_only_answering_members, is_listed, member_id_of
 from guards.core.gate.machines.named import uses_permit
 from guards.core.gate.machines.roster import find_record_pool
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
 from guards.parameters import Scope
-from guards.shared.speed import replace
 
 
 def with_etcd_member(poll: Poll, record: Replacement) -> Replacement:

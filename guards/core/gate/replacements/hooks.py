@@ -14,6 +14,7 @@ started or ended since the hook was called.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import TypeGuard
 
 from guards.core.gate.machines.named import is_named_replacement, is_vouched_for, machine_to_delete, started_replacement
@@ -30,7 +31,6 @@ from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.runs import RunKind
-from guards.shared.speed import replace
 
 
 def before_hook_waits(poll: Poll, pool_key: str, machine: Machine) -> Iterator[Wait]:

@@ -4,6 +4,8 @@ A survey treats each test on each Node like a workload, so the cluster's baselin
 rollout began. `guards.core.gate.conditions.node_tests` has the rules in which a test differs from a workload.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.machines.roster import is_departing
 from guards.core.gate.replacements.cluster_baseline import renewed_baseline
 from guards.core.gate.replacements.rollout_machines import is_from_this_rollout
@@ -11,7 +13,6 @@ from guards.core.model import Machine
 from guards.core.poll import Poll, is_available
 from guards.core.workloads import WorkloadBaseline, node_test_name
 from guards.shared.node_test import NodeTest
-from guards.shared.speed import replace
 
 _MAX_WITNESSES = 3
 

@@ -22,6 +22,7 @@ the message "... is open, and waits for ...".
 """
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from guards.core.gate.machines.accounting import gate_of, machines_pending_removal, usable_permits
 from guards.core.gate.machines.health import never_had_a_node
@@ -49,7 +50,6 @@ from guards.core.poll import Poll, max_unavailable_in
 from guards.core.replacements import Replacement, ReplacementRecords
 from guards.core.verdict import Wait
 from guards.parameters import Scope
-from guards.shared.speed import replace
 
 
 def open_replacements(poll: Poll) -> tuple[Replacement, ...]:

@@ -8,13 +8,13 @@ appears to have booted, which only a later pod on the same host can see.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.model import Machine
 from guards.core.observations import ClockRecord, extend_streak
 from guards.core.poll import Poll, is_ready
 from guards.core.run_state import RunState
-from guards.shared.speed import replace
 
 _MAX_CLOCK_DRIFT = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.

@@ -12,6 +12,7 @@ Whether a rollout is complete, or a machine needs remediation, is decided from t
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.order import exclude_deleting
@@ -29,7 +30,6 @@ from guards.core.poll import (
 )
 from guards.core.run_state import RunState
 from guards.parameters import SCOPES
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 STALE_LIMIT = timedelta(seconds=60)

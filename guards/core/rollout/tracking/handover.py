@@ -12,6 +12,7 @@ Normally the Machines show a handover. If the deletion has interrupted the workl
 and it must be inferred from their ages.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.gate.machines.order import exclude_deleting
@@ -21,7 +22,6 @@ from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
 from guards.core.run_state import RunState
 from guards.parameters import Scope
-from guards.shared.speed import replace
 
 _ALREADY_GONE = ""  # `Handover.deleting_uid` if the old machine was gone before the handover was noticed
 

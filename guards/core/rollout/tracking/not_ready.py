@@ -1,12 +1,13 @@
 """Remember which machines were down before the run, and since when each machine has been down."""
 
+from dataclasses import replace
+
 from guards.core.gate.machines.order import exclude_deleting
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, is_state_unknown, may_be_starting
 from guards.core.rollout.tracking.connectivity import (
     is_cluster_unreachable,
 )
 from guards.core.run_state import RunState
-from guards.shared.speed import replace
 
 
 def note_initially_down(poll: Poll) -> RunState:

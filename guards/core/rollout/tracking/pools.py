@@ -6,6 +6,7 @@ machines are Ready, and so do not count as lost by the rollout.
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from guards.core.gate.machines.named import named_pool
 from guards.core.gate.machines.order import exclude_deleting
@@ -16,7 +17,6 @@ from guards.core.poll import Poll, is_recently_created
 from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.shared.runs import RunKind
-from guards.shared.speed import replace
 
 
 def is_replacing(poll: Poll, pool: Pool) -> bool:

@@ -16,6 +16,7 @@ check passes.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
@@ -31,7 +32,6 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Wait
 from guards.shared.argo.hooks import hook_names_in_call
 from guards.shared.argo.stages import Stage
-from guards.shared.speed import replace
 
 _EXCUSED_PERIOD = timedelta(minutes=2)
 """How much time is excused after a poll that finds a prepared machine not held.

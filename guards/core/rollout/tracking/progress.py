@@ -16,6 +16,7 @@ which is added to the limit.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from guards.core.advice.diagnoses.unused_permits import controller_may_retry
@@ -29,7 +30,6 @@ from guards.core.rollout.tracking.pools import is_replacing
 from guards.core.run_state import RunState
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import SCOPES, BudgetScope, Scope
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 _MAX_NAMED_EVENTS = 8  # in a progress message; the rest are only counted

@@ -5,6 +5,7 @@ replacement: removing an old machine and starting a new one.
 """
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import timedelta
 from itertools import pairwise
 
@@ -16,7 +17,6 @@ from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, may_be_starting
 from guards.core.rollout.tracking.completion import describe_unfinished
 from guards.core.run_state import RunState
-from guards.shared.speed import replace
 from guards.shared.values import Ready
 
 MAX_STORED_POOLS = 50  # in the Lease; the most recently rolled out are kept

@@ -7,13 +7,13 @@ A Node exists shortly before its Machine names it, and its Lease is seen shortly
 counts until `SETTLE_TIME` has passed.
 """
 
+from dataclasses import replace
 from datetime import timedelta
 
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.run_state import RunState
 from guards.shared.preconditions import is_waived
-from guards.shared.speed import replace
 
 SETTLE_TIME = timedelta(minutes=5)
 

@@ -1,6 +1,5 @@
 """When a machine is stable, down, broken or degraded (docs/design/decisions.md, "Unavailable machines")."""
 
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -124,6 +123,5 @@ def test_next_health_change_is_the_earliest_time_at_which_a_machine_becomes_stab
 def test_stability_is_judged_again_once_the_run_state_has_a_clock_jump() -> None:
     poll = make_poll()
     assert health.unstable_machines(poll) == ()
-    assert health.unstable_machines(poll.with_other_run_state(replace(poll.run_state))) == ()
-    after_jump = poll.with_other_run_state(replace(poll.run_state, last_clock_jump_at=poll.now))
+    after_jump = poll.with_run_state(last_clock_jump_at=poll.now)
     assert health.unstable_machines(after_jump) == poll.snapshot.machines != ()
