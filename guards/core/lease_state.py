@@ -167,7 +167,7 @@ class LeaseState:
     durations_by_pool: Mapping[str, ReplacementDurations] = field(default_factory=dict)
     """The replacement durations from each pool's last rollout, keyed by `Kind name`."""
     last_copy_names: frozenset[str] = frozenset()
-    """A copy of `RunState.last_copy_names`, which must survive if an operator discards `run_state`."""
+    """A copy of `DamageState.last_copy_names`, which must survive if an operator discards `run_state`."""
     lacks_last_copies: bool = field(default=False, compare=False)
     """Whether nothing has recorded them yet, because the Lease is missing or new. An empty list then proves nothing."""
 
@@ -191,7 +191,11 @@ def collect_run_metrics(lease_state: LeaseState, run: str) -> dict[str, int]:
     run_state = lease_state.run_state
     if run_state is None or lease_state.saved_by_run_uid != run:
         return {"replaced": 0, "down": 0, "acts": action_count}
-    return {"replaced": run_state.replaced_count, "down": run_state.peak_not_ready_count, "acts": action_count}
+    return {
+        "replaced": run_state.tally.replaced_count,
+        "down": run_state.tally.peak_not_ready_count,
+        "acts": action_count,
+    }
 
 
 def with_remediation(lease_state: LeaseState, record: RemediationRecord) -> LeaseState:

@@ -224,8 +224,8 @@ def timestamp_age(instant: datetime, poll: Poll) -> timedelta:
     Without the cap, setting the clock forward by an hour would make a new machine look an hour old.
     """
     elapsed = poll.snapshot.server_time - instant
-    if poll.run_state.last_clock_jump_at is not None:
-        elapsed = min(elapsed, poll.now - poll.run_state.last_clock_jump_at)
+    if poll.run_state.clock.last_clock_jump_at is not None:
+        elapsed = min(elapsed, poll.now - poll.run_state.clock.last_clock_jump_at)
     return elapsed if elapsed > _NO_TIME else _NO_TIME
 
 
@@ -280,8 +280,8 @@ def is_recently_created(machine: Machine, poll: Poll) -> bool:
         return False
 
     began_at = machine.created_at
-    if machine.was_node_never_ready and poll.run_state.host_awaited_at:  # it could not start before it had a host
-        began_at = max(began_at, poll.run_state.host_awaited_at)
+    if machine.was_node_never_ready and poll.run_state.hosts.host_awaited_at:  # it could not start before it had a host
+        began_at = max(began_at, poll.run_state.hosts.host_awaited_at)
     return timestamp_age(began_at, poll) < poll.progress_timeout(machine.scope)
 
 

@@ -33,7 +33,9 @@ class Announcer:
         machines = observe_machines(poll, self._previous_machines or {})
         events = machine_change_events(poll.now, self._previous_machines, machines)
         self._previous_machines = machines
-        self.poller.journal.record_events(events, poll.run_state.replaced_count, poll.run_state.updated_in_place_count)
+        self.poller.journal.record_events(
+            events, poll.run_state.tally.replaced_count, poll.run_state.updates.updated_in_place_count
+        )
 
     def log_verdict(self, poll: Poll, verdict: Verdict) -> None:
         self.poller.journal.log_new_lines(poll.now, *log_lines.verdict_lines(verdict))
@@ -62,7 +64,7 @@ class Forecaster:
         deadline = poll.parameters.deadline or self.session.argo_deadline
         self._findings = [
             *deadline_warnings(poll, deadline, active_time(poll)),
-            *workflow_size_warnings(poll, poll.run_state.replaced_count),
+            *workflow_size_warnings(poll, poll.run_state.tally.replaced_count),
         ]
 
         unannounced = [finding for finding in self._findings if finding.key not in self._logged_keys]

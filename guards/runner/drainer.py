@@ -247,7 +247,7 @@ def _has_drained(cluster: ManagementCluster, clock: Clock, parameters: Parameter
         lease_state, _ = LeaseLock(cluster, clock, parameters).read_without_acquiring()
     except KubeError, UnreadableLease:
         return True
-    preparations = lease_state.run_state.preparations if lease_state.run_state else {}
+    preparations = lease_state.run_state.hooks.preparations if lease_state.run_state else {}
     return any(preparation.was_drained for preparation in preparations.values())
 
 

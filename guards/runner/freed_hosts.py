@@ -72,7 +72,7 @@ _ATTEMPT_ERRORS = (PermitWithheld, TalosError, KubeError, LeaseLost)  # they end
 
 @dataclass
 class FreedHostTracker:
-    """Keeps `RunState.freed_hosts` for one step. Not thread-safe."""
+    """Keeps `HostState.freed_hosts` for one step. Not thread-safe."""
 
     cluster: ManagementCluster
     clock: Clock
@@ -123,7 +123,7 @@ class FreedHostTracker:
 
 
 def _have_risks_changed(poll: Poll, earlier: FreedHost) -> bool:
-    return earlier.storage_risks != poll.run_state.freed_hosts[earlier.server_name].storage_risks
+    return earlier.storage_risks != poll.run_state.hosts.freed_hosts[earlier.server_name].storage_risks
 
 
 def _has_hosts_to_follow(poll: Poll) -> bool:
@@ -132,7 +132,7 @@ def _has_hosts_to_follow(poll: Poll) -> bool:
 
 def _has_identified_host(poll: Poll) -> bool:
     """Return whether the run knows the Talos installation of a host that is still in use."""
-    hosts = poll.run_state.freed_hosts.values()
+    hosts = poll.run_state.hosts.freed_hosts.values()
     return any(host.installation_id and host.stage is HostStage.IN_USE for host in hosts)
 
 

@@ -29,17 +29,19 @@ def record_last_departures(cluster: ManagementCluster, clock: Clock, parameters:
             return ""
 
         run_state = lock.lease_state.run_state
-        if run_state is None or all(host.left_with_permit is not None for host in run_state.freed_hosts.values()):
+        if run_state is None or all(host.left_with_permit is not None for host in run_state.hosts.freed_hosts.values()):
             return ""
 
         snapshot = Observer(cluster, clock, parameters).poll()
         poll = build_poll(run_state, snapshot, parameters)
-        hosts = dict(run_state.freed_hosts)
-        for server, host in run_state.freed_hosts.items():
-            current_host = poll.run_state.freed_hosts.get(server)
+        hosts = dict(run_state.hosts.freed_hosts)
+        for server, host in run_state.hosts.freed_hosts.items():
+            current_host = poll.run_state.hosts.freed_hosts.get(server)
             if current_host and current_host.machine_name == host.machine_name:
                 hosts[server] = replace(host, left_with_permit=current_host.left_with_permit)
-        lock.write(replace(lock.lease_state, run_state=replace(run_state, freed_hosts=hosts)))
+        lock.write(
+            replace(lock.lease_state, run_state=replace(run_state, hosts=replace(run_state.hosts, freed_hosts=hosts)))
+        )
     except (KubeError, LeaseLost, UnreadableLease) as error:
         return f"a freed host may need a reboot by hand, because the last departure could not be recorded: {error}"
     return ""

@@ -117,7 +117,7 @@ class _Phases:
             snapshot = replace(snapshot, drain_readings={})
         poll = build_poll(self._session.with_inherited_copies(run_state), snapshot, observer.parameters)
         poll = self._forecaster.warn_about_limits(poll)
-        if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:
+        if poll.run_state.progress.last_progress_by_scope != run_state.progress.last_progress_by_scope:
             # Polls are rate-limited in case objects change constantly. Real progress lifts that limit.
             observer.rate_limiter.reset()
         if self._gatekeeper is not None:

@@ -117,15 +117,15 @@ class PermitWriter:
 
     def lease_has_last_copies(self, poll: Poll) -> bool:
         """Return whether the Lease lists every machine that this run suspects of having the last copy of some data."""
-        return poll.run_state.last_copy_names <= self.lock.lease_state.last_copy_names
+        return poll.run_state.damage.last_copy_names <= self.lock.lease_state.last_copy_names
 
     def _lease_has_installations(self, poll: Poll) -> bool:
         """Return whether the Lease lists every Talos installation that this run has identified for a later reboot."""
-        hosts = poll.run_state.freed_hosts.values()
+        hosts = poll.run_state.hosts.freed_hosts.values()
         unsaved_installations = {host.installation_id for host in hosts if host.installation_id}
         stored_run_state = self.lock.lease_state.run_state
         if stored_run_state:
-            unsaved_installations -= {host.installation_id for host in stored_run_state.freed_hosts.values()}
+            unsaved_installations -= {host.installation_id for host in stored_run_state.hosts.freed_hosts.values()}
         return not unsaved_installations
 
 

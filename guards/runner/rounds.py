@@ -214,13 +214,13 @@ class _Observer:
         silence = self._track_silence(lease)
 
         phase = ""
-        if self.is_first_poll or run_state is None or run_state.have_rounds_ended or silence >= MAX_LEASE_SILENCE:
+        if self.is_first_poll or run_state is None or run_state.hooks.have_rounds_ended or silence >= MAX_LEASE_SILENCE:
             phase = _check_on_step(self.cluster, self.parameters)
         if phase:  # the step may have written its last rounds since the Lease was read
             run_state = _read_run_state(_read_lease(self.cluster, self.parameters), self.parameters)
 
         self.is_first_poll = False
-        return _RoundsObservation(run_state.rounds if run_state else (), final_step_phase=phase)
+        return _RoundsObservation(run_state.hooks.rounds if run_state else (), final_step_phase=phase)
 
     def _track_silence(self, lease: Object) -> timedelta:
         """Note whether the Lease has been renewed, and return the time since this pod last saw that happen."""

@@ -125,7 +125,10 @@ class LeaseSession:
         self._inherited_last_copies = frozenset()
         if not inherited_names:
             return run_state
-        return replace(run_state, last_copy_names=run_state.last_copy_names | inherited_names)
+        return replace(
+            run_state,
+            damage=replace(run_state.damage, last_copy_names=run_state.damage.last_copy_names | inherited_names),
+        )
 
     def _initial_state(self, first_snapshot: Snapshot) -> RunState:
         """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one."""
@@ -148,7 +151,7 @@ class LeaseSession:
                 "an earlier pod's state was too large for the Lease: G4 cannot use it, and remediation is disabled"
             )
 
-        if lease_state.saved_by_step == str(self.scope) or not run_state.last_progress_by_scope:
+        if lease_state.saved_by_step == str(self.scope) or not run_state.progress.last_progress_by_scope:
             return run_state
         # The state comes from the run's previous step. The start of this step counts as progress.
         return record_action_as_progress(
@@ -224,7 +227,7 @@ class LeaseSession:
             run_state=extract_persisted_state(poll.run_state),
             last_run=self._last_run(poll, result=None),
             durations_by_pool=updated_paces(self.lock.lease_state.durations_by_pool, poll),
-            last_copy_names=poll.run_state.last_copy_names | self._inherited_last_copies,
+            last_copy_names=poll.run_state.damage.last_copy_names | self._inherited_last_copies,
         )
 
     def _last_run(self, poll: Poll, result: Result | None) -> LastRun:

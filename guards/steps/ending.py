@@ -135,11 +135,11 @@ def _with_unfinished_work(environment: Environment, parameters: Parameters, resu
 
     lease_state = _read_lease_state(environment, parameters) or LeaseState()
     run_state = lease_state.run_state
-    freed_hosts = list(run_state.freed_hosts.values()) if run_state else []
-    preparations = run_state.preparations if run_state else {}
+    freed_hosts = list(run_state.hosts.freed_hosts.values()) if run_state else []
+    preparations = run_state.hooks.preparations if run_state else {}
 
     unfinished_steps = describe_unfinished_steps(parameters, replacements, freed_hosts)
-    unfinished_steps += describe_broken_workloads(replacements, run_state.broken_workloads if run_state else {})
+    unfinished_steps += describe_broken_workloads(replacements, run_state.waiting.broken_workloads if run_state else {})
     for replacement in replacements:
         if not replacement.removal_started_at:
             unfinished_steps.append(f"{replacement.name} had a permit, and may have left")

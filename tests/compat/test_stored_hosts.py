@@ -31,18 +31,18 @@ def test_rollout_permit_is_written_back_unchanged(name):
 
 def test_released_host_keeps_its_identity_and_its_open_replacement():
     memory = ledger("host_released", RELEASE).run_state
-    host = memory.freed_hosts[SERVER]
+    host = memory.hosts.freed_hosts[SERVER]
     assert values(host, "server machine node scope addresses") == (SERVER, "w-1", "w-1", "workers", ("10.90.1.2",))
     assert values(host, "stage since installation") == ("released", at("00:00:06.477"), INSTALLATION)
     assert values(host, "permitted marked down_before reboots") == (True, False, (), 0)
     assert host.reboot_blocked_reason.startswith("Sidero's controller is not ready")
-    assert memory.host_awaited_at == at("00:00:47")
+    assert memory.hosts.host_awaited_at == at("00:00:47")
     (record,) = parse_gate(stored("host_released", RELEASE)["RolloutPermit"]).records.replacements
     assert values(record, "departed gone_at successor") == ("w-1", at("00:00:06"), "w-2")
 
 
 def test_rebooted_host_keeps_its_request_and_the_boot_that_got_it():
-    host = ledger("host_rebooted", RELEASE).run_state.freed_hosts[SERVER]
+    host = ledger("host_rebooted", RELEASE).run_state.hosts.freed_hosts[SERVER]
     assert values(host, "stage reboots rebooted_at boot_time") == ("rebooted", 1, at("00:00:18.108"), 1767486000)
 
 

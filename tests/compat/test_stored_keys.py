@@ -9,6 +9,8 @@ from typing import get_args
 import pytest
 from pydantic import TypeAdapter
 
+from guards.core.checkpoint import RECORD_TYPES, VALUE_FIELDS
+from guards.core.run_state import RunState
 from guards.shared.stored import stored_key
 
 RELEASED_KEYS = json.loads(Path(__file__).with_name("stored_keys.json").read_text())
@@ -25,15 +27,15 @@ WRITTEN_BY_FIELD_NAME = (
 
 @pytest.mark.parametrize("class_name", RELEASED_KEYS)
 def test_every_released_key_still_has_a_field(class_name):
-    keys = {stored_key(field) for field in fields(resolve_name(class_name))}
+    stored_class = resolve_name(class_name)
+    keys = set(map(stored_key, VALUE_FIELDS if stored_class is RunState else fields(stored_class)))
 
     assert set(RELEASED_KEYS[class_name].split()) - keys == set()
 
 
 @pytest.mark.parametrize("mode", ["validation", "serialization"])
-@pytest.mark.parametrize("class_name", RELEASED_KEYS)
-def test_pydantic_uses_the_stored_keys(class_name, mode):
-    stored_class = resolve_name(class_name)
+@pytest.mark.parametrize("stored_class", [*map(resolve_name, RELEASED_KEYS), *RECORD_TYPES.values()])
+def test_pydantic_uses_the_stored_keys(stored_class, mode):
     definitions = TypeAdapter(list[stored_class]).json_schema(mode=mode)["$defs"]
     keys = [stored_key(field) for field in fields(stored_class) if mode == "validation" or _is_stored(field)]
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from guards.core.checkpoint import VALUE_FIELDS, values_of
 from guards.core.history import Ended
 from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
@@ -60,6 +61,9 @@ def seconds(*values: int) -> tuple[timedelta, ...]:
 
 def values(record: object, names: str) -> tuple[Any, ...]:
     """Return the values of these space-separated stored keys or attributes, so that a new field breaks no test."""
+    if isinstance(record, RunState):
+        name_by_key = {stored_key(field): field.name for field in VALUE_FIELDS}
+        return tuple(values_of(record, [name_by_key.get(name, name) for name in names.split()]).values())
     attributes = {stored_key(field): field.name for field in fields(record)} if is_dataclass(record) else {}
     return tuple(getattr(record, attributes.get(name, name)) for name in names.split())
 
@@ -68,7 +72,7 @@ def values(record: object, names: str) -> tuple[Any, ...]:
 def test_no_run_state_field_that_an_earlier_release_stored_has_been_renamed_or_removed(name: str) -> None:
     """Unknown keys are ignored, so a renamed field would silently read as its default."""
     progress = json.loads(stored(name)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
-    assert progress["memory"].keys() - {stored_key(field) for field in fields(RunState)} == set()
+    assert progress["memory"].keys() - {stored_key(field) for field in VALUE_FIELDS} == set()
 
 
 @pytest.mark.parametrize("name", STATES)
@@ -88,7 +92,7 @@ def test_lease_written_by_an_earlier_release_is_parsed_without_losing_its_holder
     )
     assert values(held.durations_by_pool["MachineDeployment w"], "turn starting machines") == (*seconds(195, 12), 3)
     assert values(held.run_state, "started_at cluster_uid forgetful") == (at("00:11:58"), CLUSTER, False)
-    assert held.run_state.replacement_durations == {
+    assert held.run_state.pace.replacement_durations == {
         "TalosControlPlane cp": seconds(16),
         "MachineDeployment w": seconds(15, 16, 15),
     }
@@ -106,16 +110,16 @@ def test_lease_written_by_an_earlier_release_is_parsed_with_its_pools_and_their_
         W: ("MachineDeployment", "w", "workers", 3, 3, "94eec1e6011941318d395613ec6a0aa0"),
     }
     assert values(memory.pinned_pools[W].strategy, "type max_surge max_unavailable") == ("RollingUpdate", 0, 1)
-    assert {uid: values(each, "revision backlog") for uid, each in memory.attempts_by_pool.items()} == {
+    assert {uid: values(each, "revision backlog") for uid, each in memory.progress.attempts_by_pool.items()} == {
         CP: ("2", 4),
         W: ("3/w-f1a5c", 6),
     }
-    assert {scope: values(each, "at what") for scope, each in memory.last_progress_by_scope.items()} == {
+    assert {scope: values(each, "at what") for scope, each in memory.progress.last_progress_by_scope.items()} == {
         "control-plane": (at("00:25:00.338"), "cp-4 Ready"),
         "workers": (at("00:24:44"), "the wait since 00:11:58 UTC ended"),
     }
-    assert memory.last_reachable_at == at("00:34:35")
-    assert memory.ever_ready_uids == {
+    assert memory.connectivity.last_reachable_at == at("00:34:35")
+    assert memory.handovers.ever_ready_uids == {
         "69b79235-07f7-aa37-3f15-5b34008e77c3",
         "1ff3751c-3c56-4751-0b16-6d8602aa43cc",
         "f0c533fd-92ca-b6e0-1061-3d468a2262bc",
@@ -124,7 +128,7 @@ def test_lease_written_by_an_earlier_release_is_parsed_with_its_pools_and_their_
 
 def test_pending_soak_and_failing_check_that_an_earlier_release_stored_in_the_lease_are_restored() -> None:
     memory = ledger("held").run_state
-    soak, check = memory.waits
+    soak, check = memory.waiting.waits
     assert values(soak, WAIT) == (
         "soak", "TalosControlPlane cp soaks for 15m", "its last replacement became available at 00:25:00 UTC",
         at("00:40:00"), False, "", "TalosControlPlane cp", "cp-2",
@@ -157,7 +161,7 @@ def test_revoked_worker_permit_stored_by_an_earlier_release_is_parsed_with_all_i
         ("MachineSet", "w-f3a78", "f548aa2f-77d2-31ed-13a2-70d70b637831", 1, 1, at("00:32:13"), at("00:32:43"))
     ]
     assert {uid: pin.is_idle for uid, pin in memory.pinned_pools.items()} == {CP: True, W: False}
-    assert memory.unconfirmed_pool_uids == {W}
+    assert memory.checks.unconfirmed_pool_uids == {W}
 
 
 def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_awaits_approval() -> None:
@@ -165,16 +169,16 @@ def test_lease_written_by_an_earlier_release_still_shows_that_a_suspended_run_aw
     memory = suspended.run_state
     assert values(suspended, "saved_by_run_uid saved_by_step") == ("run-1", "control-plane")
     assert values(suspended.last_run, "run generations exit") == ("run-1", {CP: 2, W: 2}, None)
-    assert [values(each, WAIT) for each in memory.waits] == [(
+    assert [values(each, WAIT) for each in memory.waiting.waits] == [(
         "approval", "waiting for approval of spec 57af4265fbd2",
         "TalosControlPlane cp: cp-4 has the new spec (v1.35.0)",
         None, True, f"57af4265fbd2:{CP}", "TalosControlPlane cp", "cp-2",
     )]  # fmt: skip
-    assert memory.waits[0].remedies[0].command.endswith("--spec 57af4265fbd2")
+    assert memory.waiting.waits[0].remedies[0].command.endswith("--spec 57af4265fbd2")
     assert values(memory, "suspensions suspended_until") == (1, at("00:17:26", day=19))
     assert values(memory, "started_at waiting_since waited") == (at("00:00:03"), at("00:02:31"), *seconds(125))
     assert values(memory, "cluster_uid unconfirmed replaced most_down sizes") == (CLUSTER, {CP, W}, 1, 1, {CP: 3, W: 2})
-    assert memory.replacement_durations == {"TalosControlPlane cp": seconds(15)}
+    assert memory.pace.replacement_durations == {"TalosControlPlane cp": seconds(15)}
     assert {uid: values(pin, "generation template") for uid, pin in memory.pinned_pools.items()} == {
         CP: (2, ""),
         W: (2, "bb67c0f27fb01f97cca7cb7e4d323867"),
@@ -240,7 +244,7 @@ def test_no_field_of_a_stored_round_has_been_renamed_or_removed(name: str, relea
     progress = json.loads(stored(name, release)["Lease"]["metadata"]["annotations"]["capi-rollout/progress"])
     keys = {key for each in progress["memory"].get("rounds", ()) for key in each}
     assert keys - {stored_key(field) for field in fields(Round)} == set()
-    assert progress["memory"].keys() - {stored_key(field) for field in fields(RunState)} == set()
+    assert progress["memory"].keys() - {stored_key(field) for field in VALUE_FIELDS} == set()
 
 
 def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> None:
@@ -267,7 +271,7 @@ def test_unused_permit_keeps_its_round_its_spec_and_the_result_of_its_hook() -> 
         {"w": "w-4efbc"},
         {"w-1", "w-2", "w-3"},
     )
-    assert [values(each, "number machine pool stage since stages") for each in memory.rounds] == [
+    assert [values(each, "number machine pool stage since stages") for each in memory.hooks.rounds] == [
         (1, "w-1", "workers/w", "replace", at("00:31:02.950"), ("become-available",))
     ]
 
@@ -280,7 +284,7 @@ def test_running_after_hook_keeps_its_record_and_its_inputs() -> None:
     assert [values(each, DEPARTURE) for each in record.departures_awaiting_hooks] == [
         ("w-1", "w-1", "10.90.1.4", "v1.35.0", {"prepare": "disk of w-1"})
     ]
-    (running,) = ledger("hook_pending", LATER).run_state.rounds
+    (running,) = ledger("hook_pending", LATER).run_state.hooks.rounds
     assert values(running, "machine stage record is_finished") == ("w-1", "finish", "w-1", False)
     inputs = json.loads(base64.b64decode(running.hook_calls["afterMachine"]))["purge"]
     assert (inputs["successor"], inputs["prepared"]) == ("w-4", "disk of w-1")
@@ -291,7 +295,7 @@ def test_failed_after_hook_stays_pending_and_its_run_stays_failed() -> None:
     (record,) = parse_gate(item).records.replacements
     assert (record.successor_name, [each.machine_name for each in record.departures_awaiting_hooks]) == ("w-5", ["w-2"])
     assert values(failed.last_run, "run exit at") == ("run-1", 3, at("00:02:08"))
-    assert [values(each, "number machine is_finished") for each in failed.run_state.rounds] == [(2, "w-2", True)]
+    assert [values(each, "number machine is_finished") for each in failed.run_state.hooks.rounds] == [(2, "w-2", True)]
 
 
 def test_soaking_replacement_and_unused_override_keep_their_records() -> None:
@@ -393,8 +397,8 @@ def test_failed_workflow_keeps_its_advice_in_its_events_and_its_report(
 def test_machine_that_may_hold_a_last_copy_stays_recorded_with_its_downtime() -> None:
     state = ledger("last_copy", WITH_FINDINGS)
     assert state.last_copy_names == {"a-2"}
-    assert state.run_state.last_copy_names == {"a-2"}
-    (downtime,) = state.run_state.downtimes.values()
+    assert state.run_state.damage.last_copy_names == {"a-2"}
+    (downtime,) = state.run_state.failures.downtimes.values()
     assert values(downtime, "since seen") == (at("00:00:03"), timedelta(minutes=5, seconds=21.336))
 
 

@@ -168,7 +168,7 @@ def approve(
 
     # Repeat the run's request, so that the operator sees what they have approved.
     lines = []
-    for wait in situation.poll.run_state.waits:
+    for wait in situation.poll.run_state.waiting.waits:
         if wait.rule == "approval" and wait.key == request.wait_key:
             lines.append(printable(wait.finding.cause, _MAX_APPROVAL_TEXT_CHARS))
             break

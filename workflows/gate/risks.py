@@ -117,7 +117,7 @@ def _blocking_findings(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Fin
 
 def _stored_and_predicted_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
     waits = []
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         if wait.pool == pool.reference and wait.delayed_machines_text == removal.key:
             waits.append(wait)
     is_permitted = any(permit.uid == removal.permit.uid for permit in outstanding_permits(poll.snapshot))

@@ -24,7 +24,7 @@ _UNKNOWN_UNTIL_RUN = "unknown until a run evaluates it"
 
 
 def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Poll:
-    """Return the poll with `run_state.waits` filled in, so that the gate's plan is the one that a run would make."""
+    """Return the poll with its waits filled in, so that the gate's plan is the one that a run would make."""
     active_run = run if run and run.is_active else None
     stored_waits: list[Wait] = []
     broken_workloads: Mapping[str, Wait] = {}  # without a run, the notice of the open replacement names them
@@ -32,8 +32,8 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
     if active_run and is_run_under_way(lease_state, active_run.uid) and lease_state.run_state:
         # The Workflow is the better source for an `argo suspend`. A run stores that wait late, and not at all while
         # it has no pod.
-        stored_waits = [wait for wait in lease_state.run_state.waits if wait.rule != "suspended"]
-        broken_workloads = lease_state.run_state.broken_workloads
+        stored_waits = [wait for wait in lease_state.run_state.waiting.waits if wait.rule != "suspended"]
+        broken_workloads = lease_state.run_state.waiting.broken_workloads
         permitted_uids = {permit.uid for permit in outstanding_permits(poll.snapshot)}
 
     poll = _poll_as_seen_by_observer(poll, active_run)
@@ -42,18 +42,22 @@ def with_known_waits(poll: Poll, lease_state: LeaseState, run: Run | None) -> Po
     if not _asks_for_approval(active_run):
         # `approve` fails until a run has asked for approval, so it is not offered before then.
         waits = [_without_approve_command(wait) for wait in waits]
-    run_state = replace(poll.run_state, waits=tuple(waits), broken_workloads=broken_workloads)
+    run_state = replace(
+        poll.run_state, waiting=replace(poll.run_state.waiting, waits=tuple(waits), broken_workloads=broken_workloads)
+    )
     return replace(poll, run_state=run_state)
 
 
 def _poll_as_seen_by_observer(poll: Poll, active_run: Run | None) -> Poll:
     """Return the poll of an observer that knows the approvals which the active run has been given, but no waits.
 
-    For an observer, the gate repeats `run_state.waits` instead of computing the waits.
+    For an observer, the gate repeats `run_state.waiting.waits` instead of computing the waits.
     """
     approval_ids = active_run.approval_ids if active_run else frozenset[str]()
     workflow = replace(poll.run_state.workflow, granted_approval_ids=approval_ids)
-    run_state = replace(poll.run_state, workflow=workflow, is_read_only=True, waits=())
+    run_state = replace(
+        poll.run_state, workflow=workflow, is_read_only=True, waiting=replace(poll.run_state.waiting, waits=())
+    )
     return replace(poll, run_state=run_state)
 
 
@@ -109,7 +113,9 @@ def predict_waits(poll: Poll, pool: Pool, removal: Removal) -> list[Wait]:
 def _poll_that_computes_waits(poll: Poll) -> Poll:
     """Return the poll as the rules would get it from a run, and not from an observer such as the CLI."""
     # The cluster is not assumed to be connected, because the operator may be unable to read its kubeconfig Secret.
-    run_state = replace(poll.run_state, is_read_only=False, was_cluster_connected=False)
+    run_state = replace(
+        poll.run_state, is_read_only=False, nodes=replace(poll.run_state.nodes, was_cluster_connected=False)
+    )
     return replace(poll, run_state=run_state)
 
 

@@ -149,7 +149,7 @@ class SituationReader:
         self._run_state = poll.run_state
 
         # The rate limits only throttle the polling of a rollout that stands still, so progress resets them.
-        if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:
+        if poll.run_state.progress.last_progress_by_scope != run_state.progress.last_progress_by_scope:
             for limiter in self.rate_limiters:
                 limiter.reset()
         return poll
@@ -280,7 +280,7 @@ def _initial_run_state(
 
     # After a long gap between polls, a resumed step measures anew how long each machine has been stable. The CLI may
     # poll only once, and would see every machine as unstable, so it keeps the run's stored starting point.
-    return replace(run_state, last_clock_jump_at=stored.last_clock_jump_at)
+    return replace(run_state, clock=replace(run_state.clock, last_clock_jump_at=stored.clock.last_clock_jump_at))
 
 
 def _with_pinned_pools(
@@ -334,20 +334,25 @@ def _with_wait_start_times(run_state: RunState, lease_state: LeaseState, run: Ru
     """
     stored = _stored_state_of(run, lease_state)
     if stored is None or run is None or not run.is_active:
-        return replace(run_state, waiting_since=None, held_since=None)
+        return replace(run_state, waiting=replace(run_state.waiting, waiting_since=None, held_since=None))
 
     # Waiting does not count against a timeout. If the run has waited since the last poll, its progress times win.
-    if stored.total_wait_duration != run_state.total_wait_duration:
-        progress_times = {**run_state.last_progress_by_scope, **stored.last_progress_by_scope}
+    if stored.waiting.total_wait_duration != run_state.waiting.total_wait_duration:
+        progress_times = {**run_state.progress.last_progress_by_scope, **stored.progress.last_progress_by_scope}
         run_state = replace(
-            run_state, total_wait_duration=stored.total_wait_duration, last_progress_by_scope=progress_times
+            run_state,
+            waiting=replace(run_state.waiting, total_wait_duration=stored.waiting.total_wait_duration),
+            progress=replace(run_state.progress, last_progress_by_scope=progress_times),
         )
     return replace(
         run_state,
-        waiting_since=stored.waiting_since,
-        held_since=stored.held_since,
-        cause_since=stored.cause_since,
-        repair_target_uids=stored.repair_target_uids,
+        waiting=replace(
+            run_state.waiting,
+            waiting_since=stored.waiting.waiting_since,
+            held_since=stored.waiting.held_since,
+            cause_since=stored.waiting.cause_since,
+        ),
+        damage=replace(run_state.damage, repair_target_uids=stored.damage.repair_target_uids),
     )
 
 

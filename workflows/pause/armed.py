@@ -52,7 +52,7 @@ def find_pools_to_pause(poll: Poll) -> tuple[Pool, ...]:
     already blocks its removals.
     """
     snapshot = poll.snapshot
-    has_clock_jumped = poll.run_state.clock_unstable_since is not None
+    has_clock_jumped = poll.run_state.clock.clock_unstable_since is not None
     if is_cluster_unreachable(snapshot) or has_clock_jumped:
         return ()  # the machines' conditions cannot be trusted
     if snapshot.cluster.deleting:

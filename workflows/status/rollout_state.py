@@ -120,7 +120,7 @@ def current_waits(situation: Situation) -> Iterator[Wait]:
     """Yield the waits of the next removals, and then those that precede no removal."""
     for pool_plan in plan(situation.poll_with_run_scope):
         yield from pool_plan.waits
-    for wait in situation.poll.run_state.waits:
+    for wait in situation.poll.run_state.waiting.waits:
         if not wait.delayed_machines_text:  # such as the soak time after the last machine
             yield wait
 
@@ -195,13 +195,13 @@ def _pool_lines(poll: Poll, pool: Pool) -> Iterator[str]:
 
 def _deadline_lines(poll: Poll, scope: Scope) -> Iterator[str]:
     """Yield when the active run last saw progress and when it will time out, unless a wait stops that clock."""
-    if poll.run_state.waiting_since or decide(poll, scope).exit is not None:
+    if poll.run_state.waiting.waiting_since or decide(poll, scope).exit is not None:
         return
 
     progress, limit = progress_and_timeout(poll, scope)
     fails_at = progress.at + limit
-    if poll.run_state.outage_since:
-        fails_at = min(fails_at, poll.run_state.outage_since + WORKLOAD_OUTAGE_LIMIT)
+    if poll.run_state.connectivity.outage_since:
+        fails_at = min(fails_at, poll.run_state.connectivity.outage_since + WORKLOAD_OUTAGE_LIMIT)
     yield f"The last progress was at {_format_server_time(progress.at, poll)} ({progress.description})"
     yield f"Without more progress, the run fails at {_format_server_time(fails_at, poll)}"
 

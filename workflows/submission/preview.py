@@ -111,7 +111,7 @@ def _describe_fault(poll: Poll) -> list[str]:
     baseline = rollout_baseline(poll)
     causes = [join_truncated(baseline.owed_names, most=_MAX_NAMES)] if baseline and baseline.owed_names else []
     for record in open_replacements(poll):
-        wait = poll.run_state.broken_workloads.get(record.successor_name)
+        wait = poll.run_state.waiting.broken_workloads.get(record.successor_name)
         if wait and record.workload_baseline:
             causes.append(wait.reason)
     if untested_names := last_untested_names(poll):

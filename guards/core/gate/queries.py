@@ -49,7 +49,7 @@ def _is_survey_due(poll: Poll) -> bool:
     """Return whether the run waits for nothing but a survey, or something is broken. A survey lists all pods."""
     if needs_last_survey(poll) or lacks_baseline(poll) or awaits_first_survey(poll):
         return True
-    if rollout_baseline(poll) and any(wait.rule == "workload" and wait.urgent for wait in poll.run_state.waits):
+    if rollout_baseline(poll) and any(wait.rule == "workload" and wait.urgent for wait in poll.run_state.waiting.waits):
         return True  # the operator who is paged should see all that is broken
 
     for turn in plan(poll):

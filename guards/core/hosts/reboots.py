@@ -38,7 +38,7 @@ def manual_reboot_reason(poll: Poll, host: FreedHost) -> str:
         return f"{host.machine_name} was marked for maintenance"
     if not host.installation_id:
         return "no run identified it before the permit"
-    if poll.run_state.backup_restore_evidence or poll.snapshot.backup_restore_evidence:
+    if poll.run_state.cluster.backup_restore_evidence or poll.snapshot.backup_restore_evidence:
         return "the management cluster was restored, so Sidero's records may be out of date"
     return ""
 

@@ -1,4 +1,4 @@
-"""Follow each freed host in `RunState.freed_hosts` until it is wiped.
+"""Follow each freed host in `HostState.freed_hosts` until it is wiped.
 
 Sidero, the bare-metal provider, represents each host as a Server. It must wipe a freed host before the successor can
 use it, and does so at the next network boot. If the host has no BMC (remote power control), a person or the run must
@@ -67,13 +67,15 @@ def with_next_hosts(poll: Poll) -> Poll:
         # If a peer fails and the permit is revoked, the controller may still use it. Keep the earlier list of peers
         # then, so that the failure counts as a risk to the data.
         hosts[machine.server_name] = with_peers(poll, host) if machine in allowed else host
-    return poll.with_run_state(freed_hosts=hosts)
+    return poll.with_run_state(hosts=replace(poll.run_state.hosts, freed_hosts=hosts))
 
 
 def _hosts_out_of_service(poll: Poll) -> dict[str, FreedHost]:
     """Return the recorded hosts whose Machine is leaving or gone, by Server name."""
     in_service = {machine.name for machine in poll.snapshot.machines if not is_departing(machine)}
-    return {server: host for server, host in poll.run_state.freed_hosts.items() if host.machine_name not in in_service}
+    return {
+        server: host for server, host in poll.run_state.hosts.freed_hosts.items() if host.machine_name not in in_service
+    }
 
 
 def _allowed_machines(poll: Poll) -> list[Machine]:
@@ -92,7 +94,7 @@ def _pending_machines(poll: Poll) -> list[Machine]:
 
 def _identify_host(poll: Poll, machine: Machine) -> FreedHost:
     """Return the entry for the machine's host, with the installation that has answered at this poll, if any."""
-    recorded = poll.run_state.freed_hosts
+    recorded = poll.run_state.hosts.freed_hosts
     host = recorded[machine.server_name] if _is_host_recorded(recorded, machine) else _new_host_entry(poll, machine)
 
     installation = poll.snapshot.probe_results.installations.get(machine.name)
@@ -113,7 +115,7 @@ def with_departures(poll: Poll) -> Poll:
     if not poll.parameters.enforce:
         return poll
 
-    hosts = dict(poll.run_state.freed_hosts)
+    hosts = dict(poll.run_state.hosts.freed_hosts)
     for machine in find_unavailable_machines(poll.snapshot):
         if machine.server_name and is_departing(machine) and not _is_host_recorded(hosts, machine):
             hosts[machine.server_name] = _new_host_entry(poll, machine)
@@ -125,7 +127,7 @@ def with_departures(poll: Poll) -> Poll:
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
     for host in vacated[:-_MAX_TRACKED_HOSTS]:  # forget the oldest
         del hosts[host.server_name]
-    return poll.with_run_state(freed_hosts=hosts)
+    return poll.with_run_state(hosts=replace(poll.run_state.hosts, freed_hosts=hosts))
 
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
@@ -228,8 +230,8 @@ def _had_lapsed_by(permit: Permit, time: datetime) -> bool:
 
 def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
     """Return the poll with each vacated host advanced or forgotten, according to the state of its Sidero Server."""
-    hosts = dict(poll.run_state.freed_hosts)
-    progress = dict(poll.run_state.last_progress_by_scope)
+    hosts = dict(poll.run_state.hosts.freed_hosts)
+    progress = dict(poll.run_state.progress.last_progress_by_scope)
     for host in vacated_hosts(poll):
         server = servers.get(host.server_name)
         if server is None or not server.accepted or server.has_power_management:
@@ -244,11 +246,16 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
             hosts[host.server_name] = replace(host, reboot_blocked_reason="Sidero still reports it as in use")
         elif host.stage is HostStage.LEFT:
             hosts[host.server_name] = _advance_to_stage(poll, host, HostStage.RELEASED)
-    return poll.with_run_state(freed_hosts=hosts, last_progress_by_scope=progress)
+    return poll.with_run_state(
+        hosts=replace(poll.run_state.hosts, freed_hosts=hosts),
+        progress=replace(poll.run_state.progress, last_progress_by_scope=progress),
+    )
 
 
 def with_host(poll: Poll, host: FreedHost) -> Poll:
-    return poll.with_run_state(freed_hosts={**poll.run_state.freed_hosts, host.server_name: host})
+    return poll.with_run_state(
+        hosts=replace(poll.run_state.hosts, freed_hosts={**poll.run_state.hosts.freed_hosts, host.server_name: host})
+    )
 
 
 def _new_host_entry(poll: Poll, machine: Machine) -> FreedHost:
@@ -280,7 +287,7 @@ def _is_host_recorded(hosts: Mapping[str, FreedHost], machine: Machine) -> bool:
 
 def vacated_hosts(poll: Poll) -> list[FreedHost]:
     """Return the hosts whose Machine is gone, oldest first."""
-    return [host for host in poll.run_state.freed_hosts.values() if host.stage is not HostStage.IN_USE]
+    return [host for host in poll.run_state.hosts.freed_hosts.values() if host.stage is not HostStage.IN_USE]
 
 
 def find_host_replacement(poll: Poll, host: FreedHost) -> Replacement | None:
@@ -315,9 +322,9 @@ def record_awaited_hosts(poll: Poll) -> RunState:
     The Machine's startup time counts from then, so that a long wait for a host does not make it look failed.
     """
     machines = {machine.name for machine in poll.snapshot.machines}
-    is_any_freed = any(host.machine_name not in machines for host in poll.run_state.freed_hosts.values())
+    is_any_freed = any(host.machine_name not in machines for host in poll.run_state.hosts.freed_hosts.values())
     if is_any_freed and can_read_servers(poll) and is_any_host_awaited(poll):
-        return replace(poll.run_state, host_awaited_at=poll.snapshot.server_time)
+        return replace(poll.run_state, hosts=replace(poll.run_state.hosts, host_awaited_at=poll.snapshot.server_time))
     return poll.run_state
 
 

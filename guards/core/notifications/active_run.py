@@ -74,7 +74,7 @@ def current_notifications(
     yield from _remediation_messages(poll, acts)
     yield from _wait_messages(poll, verdict)
     yield from attention_messages(poll, verdict, scope)
-    if any(wait.suspends or wait.rule == "suspended" for wait in poll.run_state.waits):
+    if any(wait.suspends or wait.rule == "suspended" for wait in poll.run_state.waiting.waits):
         yield from _down_alarms(poll, _down_machines(poll))  # this pod may go on polling in place of the `wait` step
 
 
@@ -121,7 +121,7 @@ def _wait_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
 
     The notification that asks for an approval is yielded only once the run is suspended.
     """
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         needs_approval = wait.suspends and wait.until is None
         is_not_requested_yet = needs_approval and wait != verdict.suspending_wait
         # The advice for a freed host is to rescue or erase it, which is too much for a read that may work again soon.
@@ -145,7 +145,7 @@ def attention_messages(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[M
     hold a later pool, expiring certificates, a freed host, a pause, and a stall. A pause or stall is notified only
     once, until the rollout makes progress again. A pause is not urgent while every machine is available.
     """
-    last_progress = poll.run_state.last_progress_by_scope[scope]
+    last_progress = poll.run_state.progress.last_progress_by_scope[scope]
     yield from _workers_violation_messages(poll)
     yield from _overdue_messages(poll)
     yield from _stuck_deletion_messages(poll)
@@ -176,7 +176,7 @@ def _workers_violation_messages(poll: Poll) -> Iterator[Message]:
 
 def _overdue_messages(poll: Poll) -> Iterator[Message]:
     """Yield a daily reminder for each delay of the rollout that needs an operator's attention."""
-    since = poll.run_state.held_since
+    since = poll.run_state.waiting.held_since
     days = held_duration(poll) // REMINDER_INTERVAL
     requirements = _missing_requirements(poll)
     overdue = overdue_waits(poll)
@@ -200,7 +200,9 @@ def _overdue_messages(poll: Poll) -> Iterator[Message]:
 
 def _missing_requirements(poll: Poll) -> list[Wait]:
     """Return all that the preconditions wait for, if one lacks access or a tool. These waits share one message."""
-    waits = [wait for wait in poll.run_state.waits if is_precondition_wait(wait) or is_baseline_unreadable(wait)]
+    waits = [
+        wait for wait in poll.run_state.waiting.waits if is_precondition_wait(wait) or is_baseline_unreadable(wait)
+    ]
     return waits if any(wait.is_failed_read for wait in waits) else []
 
 
@@ -217,7 +219,7 @@ def _with_overdue_remedies(poll: Poll, wait: Wait) -> Finding:
 
 def _stuck_deletion_messages(poll: Poll) -> Iterator[Message]:
     """Yield a daily alert for each deletion that does not end while the run waits. Any other run reports a stall."""
-    if poll.run_state.waiting_since:
+    if poll.run_state.waiting.waiting_since:
         days = held_duration(poll) // REMINDER_INTERVAL
         for finding in find_stuck_deletions(poll):
             yield urgent_message(poll, f"deleting {finding.machine} {days}", finding)
@@ -238,7 +240,7 @@ def _certificate_messages(poll: Poll) -> Iterator[Message]:
 
 def _stall_message(poll: Poll, verdict: Verdict, last_event: str) -> Message:
     """Return the alert for a rollout that has made no progress since `last_event`, such as "w-1 is gone"."""
-    suspected_hooks = dict.fromkeys(poll.run_state.suspected_hooks_by_wait.values())
+    suspected_hooks = dict.fromkeys(poll.run_state.hooks.suspected_hooks_by_wait.values())
     causes = "".join(f"; {describe_suspected_hooks(hooks)}" for hooks in suspected_hooks)
     lead = f"No progress for {format_duration(poll.parameters.stuck_after)} (last: {last_event}{causes})."
 
@@ -248,7 +250,7 @@ def _stall_message(poll: Poll, verdict: Verdict, last_event: str) -> Message:
 
 
 def _describe_held_since(poll: Poll) -> str:
-    return f"Held since {poll.run_state.held_since:%Y-%m-%d %H:%M} UTC."
+    return f"Held since {poll.run_state.waiting.held_since:%Y-%m-%d %H:%M} UTC."
 
 
 def wait_step_alarms(poll: Poll) -> Iterator[Message]:
@@ -262,7 +264,7 @@ def wait_step_alarms(poll: Poll) -> Iterator[Message]:
         yield _budget_alarm(poll, budget_violations, down)
 
     is_deliberate = is_halted(poll) and are_all_available(poll)
-    if not poll.run_state.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER and not is_deliberate:
+    if not poll.run_state.waiting.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER and not is_deliberate:
         has_own_alarm = bool(down or budget_violations) or any(find_stuck_deletions(poll))
         is_news = not has_own_alarm and is_lasting_second_cause(poll, BLOCKED_CAUSE, poll.parameters.stuck_after)
         yield _stall_alarm(poll, BLOCKED_CAUSE if is_news else "held", budget_violations)
@@ -294,7 +296,7 @@ def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machi
 def _stall_alarm(poll: Poll, topic: str, budget_violations: list[Finding]) -> Message:
     """Return the daily reminder for a run that stays held although it has no deliberate wait."""
     days_held = held_duration(poll) // REMINDER_INTERVAL
-    key = f"{topic} {poll.run_state.held_since} {days_held}"
+    key = f"{topic} {poll.run_state.waiting.held_since} {days_held}"
     reasons = [*budget_violations, *check_budget_left(poll)]
     if reasons:
         reasons += hidden_workload_findings(poll)

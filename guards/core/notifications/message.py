@@ -196,19 +196,19 @@ def had_nothing_to_do(result: Result, run_state: RunState | None) -> bool:
     if result.decision is not None:  # preflight has ended it
         return True
     return run_state is not None and not (
-        run_state.replaced_count
-        or run_state.updated_in_place_count
-        or run_state.has_inherited_work
+        run_state.tally.replaced_count
+        or run_state.updates.updated_in_place_count
+        or run_state.tally.has_inherited_work
         or run_state.notification_delivery
     )
 
 
 def _describe_counts(run_state: RunState) -> str:
-    replaced = f"replaced {format_count(run_state.replaced_count, 'machine')}"
-    updated = f"updated {format_count(run_state.updated_in_place_count, 'machine')} in place"
-    if not run_state.updated_in_place_count:
-        return f"This run {replaced}" if run_state.replaced_count else "Nothing is left to replace"
-    if not run_state.replaced_count:
+    replaced = f"replaced {format_count(run_state.tally.replaced_count, 'machine')}"
+    updated = f"updated {format_count(run_state.updates.updated_in_place_count, 'machine')} in place"
+    if not run_state.updates.updated_in_place_count:
+        return f"This run {replaced}" if run_state.tally.replaced_count else "Nothing is left to replace"
+    if not run_state.tally.replaced_count:
         return f"This run {updated}"
     return f"This run {replaced}, and {updated}"
 

@@ -105,7 +105,7 @@ def _advise_at_limit(case: RemediationCase, limit_reached: Finding) -> Remediati
 
 def _give_up(machine: Machine, poll: Poll, lease_state: LeaseState, reason: Finding) -> RemediationAdvice:
     """End the run, unless the machine was down before it started and the other machines are still being replaced."""
-    is_tolerated = machine.uid in poll.run_state.initially_down_uids and _makes_progress(poll, machine.scope)
+    is_tolerated = machine.uid in poll.run_state.failures.initially_down_uids and _makes_progress(poll, machine.scope)
     findings = _explain_inaction(machine, poll, lease_state, [reason])
     return RemediationAdvice(findings=findings, is_exhausted=not is_tolerated)
 
@@ -115,7 +115,7 @@ def _makes_progress(poll: Poll, scope: Scope) -> bool:
 
     One stuck machine need not stop a rollout: if the budget allows two to be down, the others can still be replaced.
     """
-    return poll.now - poll.run_state.last_progress_by_scope[scope].at < poll.parameters.stuck_after
+    return poll.now - poll.run_state.progress.last_progress_by_scope[scope].at < poll.parameters.stuck_after
 
 
 def _check_action_limit(poll: Poll, lease_state: LeaseState) -> Finding | None:
@@ -157,8 +157,8 @@ def stuck_since(machine: Machine, poll: Poll, lease_state: LeaseState) -> dateti
     The Ready condition reveals a machine that recovered and failed again between two polls. If the condition has no
     timestamp, the current time is used.
     """
-    progressed_at = poll.run_state.milestones[machine.uid].reached_at
-    seen_down_at = poll.run_state.down_since[machine.uid]
+    progressed_at = poll.run_state.progress.milestones[machine.uid].reached_at
+    seen_down_at = poll.run_state.failures.down_since[machine.uid]
     ready_since = machine.ready_since or poll.snapshot.server_time
     ready_changed_at = poll.now - timestamp_age(ready_since, poll)  # by the pod's clock, like the other times
     actions = [record for record in lease_state.remediations if record.machine_uid == machine.uid]
@@ -201,7 +201,7 @@ def describe_evidence(case: RemediationCase) -> str:
 
 def _last_milestone(machine: Machine, poll: Poll) -> str:
     """Return the name of the latest milestone that the machine has reached in its lifecycle."""
-    return str(poll.run_state.milestones[machine.uid].stage)
+    return str(poll.run_state.progress.milestones[machine.uid].stage)
 
 
 def _describe_talos_status(case: RemediationCase) -> str:

@@ -170,7 +170,7 @@ def _is_in_acting_scope(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine belongs to a pool of this run's Cluster, and is neither paused nor deleting."""
     if machine.orphan_reason or machine.paused or machine.deleting_since:
         return False
-    return poll.snapshot.cluster.uid == poll.run_state.cluster_uid  # another Cluster may have taken the name
+    return poll.snapshot.cluster.uid == poll.run_state.cluster.cluster_uid  # another Cluster may have taken the name
 
 
 def _is_confirmed_down(machine: Machine, answers: TalosAnswers) -> bool:

@@ -70,7 +70,7 @@ def _choose_first_action(
     if isinstance(answer, TalosAnswer):
         return EscalationStep(Action.REBOOT, delete_reason="", boot_time=answer.boot_time)
     if is_unreachable(answer) and has_stayed_unreachable(machine, poll):
-        silent_for = format_duration(poll.now - poll.run_state.talos_unreachable_since[machine.uid])
+        silent_for = format_duration(poll.now - poll.run_state.failures.talos_unreachable_since[machine.uid])
         return _escalate_to_delete(machine, poll, answers, f"cannot be rebooted: unreachable for {silent_for}")
     # A machine that does not answer cannot be rebooted. Propose it anyway, so that the rules say why it is forbidden.
     return EscalationStep(Action.REBOOT, delete_reason="")
@@ -82,7 +82,7 @@ def has_stayed_unreachable(machine: Machine, poll: Poll) -> bool:
     A machine that is unreachable for less time may just be restarting, or be in a state where a reboot or delete is
     unsafe.
     """
-    since = poll.run_state.talos_unreachable_since.get(machine.uid)
+    since = poll.run_state.failures.talos_unreachable_since.get(machine.uid)
     return since is not None and poll.now - since >= poll.parameters.stuck_after
 
 

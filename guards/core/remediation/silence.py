@@ -27,15 +27,17 @@ def record_unreachable_machines(
 
     `answers` holds the latest Talos responses.
     """
-    previous_times = run_state.talos_unreachable_since
-    if run_state.talos_queried_at is not None and now - run_state.talos_queried_at > _MAX_QUERY_GAP:
+    previous_times = run_state.failures.talos_unreachable_since
+    if run_state.failures.talos_queried_at is not None and now - run_state.failures.talos_queried_at > _MAX_QUERY_GAP:
         previous_times = {}  # the machines may have been reachable in between
 
     unreachable_since = {}
     for machine in watched:
         if _is_silent(machine, answers):
             unreachable_since[machine.uid] = previous_times.get(machine.uid, now)
-    return replace(run_state, talos_unreachable_since=unreachable_since, talos_queried_at=now)
+    return replace(
+        run_state, failures=replace(run_state.failures, talos_unreachable_since=unreachable_since, talos_queried_at=now)
+    )
 
 
 def _is_silent(machine: Machine, answers: TalosAnswers) -> bool:

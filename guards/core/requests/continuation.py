@@ -165,7 +165,11 @@ def _allows_another_run(
     if request.is_repair or request.submission.origin is Origin.OWN_WORKFLOW:
         return False
     run_state = lease_state.run_state
-    if run_state and lease_state.saved_by_run_uid == request.submission.uid and run_state.backup_restore_evidence:
+    if (
+        run_state
+        and lease_state.saved_by_run_uid == request.submission.uid
+        and run_state.cluster.backup_restore_evidence
+    ):
         # That run has seen the Cluster being restored, so the record may lack a stop made after the backup.
         return False
     # The backstop only estimates how many control-plane machines are outdated, whereas the last run has counted them.

@@ -38,7 +38,9 @@ def choose_health_check_run(
     snapshot = poll.snapshot
     if starts is BackstopStarts.NOTHING or not due_machines(snapshot):
         return None
-    if snapshot.backup_restore_evidence or (lease_state.run_state and lease_state.run_state.backup_restore_evidence):
+    if snapshot.backup_restore_evidence or (
+        lease_state.run_state and lease_state.run_state.cluster.backup_restore_evidence
+    ):
         return None  # the Lease may lack a last copy that was recorded after the backup
 
     def first_poll(scope: Scope) -> Poll:

@@ -127,7 +127,7 @@ def begin_drain(poll: Poll, reading: DrainReading) -> Drain:
 def with_drains(poll: Poll, drains: dict[str, Drain]) -> Poll:
     """Return the poll with exactly these drains, by Machine name."""
     preparations = {}
-    for name, preparation in poll.run_state.preparations.items():
+    for name, preparation in poll.run_state.hooks.preparations.items():
         if preparation.hooks_description or not has_departed(poll, name, preparation):
             was_drained = preparation.was_drained or name in drains
             preparations[name] = replace(preparation, drain=drains.get(name), was_drained=was_drained)
@@ -144,7 +144,11 @@ def with_drains(poll: Poll, drains: dict[str, Drain]) -> Poll:
             drain=drains[name],
             was_drained=True,
         )
-    return poll if preparations == poll.run_state.preparations else poll.with_run_state(preparations=preparations)
+    return (
+        poll
+        if preparations == poll.run_state.hooks.preparations
+        else poll.with_run_state(hooks=replace(poll.run_state.hooks, preparations=preparations))
+    )
 
 
 def staying_nodes(poll: Poll) -> set[str]:
@@ -155,7 +159,7 @@ def staying_nodes(poll: Poll) -> set[str]:
     """
     names = set()
     for machine in poll.snapshot.machines:
-        preparation = poll.run_state.preparations.get(machine.name)
+        preparation = poll.run_state.hooks.preparations.get(machine.name)
         is_prepared = preparation is not None and bool(preparation.drain or not preparation.was_drained)
         if machine.node_name and not (is_prepared or is_departing(machine) or is_in_update(machine, poll)):
             names.add(machine.node_name)

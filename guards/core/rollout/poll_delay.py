@@ -44,12 +44,12 @@ def next_poll_delay(poll: Poll, scope: Scope) -> timedelta:
     if poll.parameters.max_remediations:
         candidates.append(_REMEDIATION_POLL_INTERVAL)
     # A new Machine counts as free of data only while the polls confirm that it has never been Ready.
-    if poll.run_state.never_ready_confirmed_at:
+    if poll.run_state.nodes.never_ready_confirmed_at:
         candidates.append(SUCCESSOR_POLL_INTERVAL)
     if plan(poll) or open_replacements(poll):
         candidates.append(time_until_next_deadline(poll))
 
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         if wait.until:
             candidates.append(max(wait.until - poll.snapshot.server_time, MIN_POLL_DELAY))
 

@@ -95,7 +95,7 @@ def _wait_for_status(poll: Poll) -> Finding | None:
 
     started_at = poll.run_state.started_at
     if is_cluster_unreachable(poll.snapshot):
-        outage_since = poll.run_state.outage_since or started_at
+        outage_since = poll.run_state.connectivity.outage_since or started_at
         until = outage_since + WORKLOAD_OUTAGE_LIMIT
     elif poll.now - started_at < STALE_LIMIT:
         until = started_at + STALE_LIMIT  # the API is reachable, but Cluster API has yet to refresh the status

@@ -71,7 +71,7 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
     desired_rounds = [*_rounds_for_replacements(poll, step_scope), *_rounds_for_removals(poll, step_scope)]
     desired_by_machine = {round_.machine_name: round_ for round_ in desired_rounds}
     rounds = []
-    for current in poll.run_state.rounds:
+    for current in poll.run_state.hooks.rounds:
         rounds.append(_advance_round(poll, current, desired_by_machine.get(current.machine_name)))
 
     # Rounds run in the order in which they are added, so add those that call hooks first.
@@ -87,7 +87,11 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
     # A finished round is stored until Argo has started a later one.
     last_started_number = rounds_status.last_started_round_number
     rounds_to_store = [round_ for round_ in rounds if round_.number >= last_started_number or not round_.is_finished]
-    poll = poll.with_run_state(rounds=tuple(rounds_to_store[-_MAX_STORED_ROUNDS:]), have_rounds_ended=False)
+    poll = poll.with_run_state(
+        hooks=replace(
+            poll.run_state.hooks, rounds=tuple(rounds_to_store[-_MAX_STORED_ROUNDS:]), have_rounds_ended=False
+        )
+    )
     return with_preparations(poll)
 
 
@@ -107,14 +111,14 @@ def with_rounds_ended(poll: Poll, reason: str) -> Poll:
 
     open_replacement_names = {replacement.name for replacement in open_replacements(poll)}
     rounds = []
-    for round_ in poll.run_state.rounds:
+    for round_ in poll.run_state.hooks.rounds:
         if round_.is_finished:
             rounds.append(round_)
         elif round_.replacement_name and round_.replacement_name not in open_replacement_names:
             rounds.append(_complete_round(round_))  # its replacement is complete
         else:
             rounds.append(_abandon_round(round_, printable(reason, MAX_REASON_LENGTH)))
-    return poll.with_run_state(rounds=tuple(rounds), have_rounds_ended=True)
+    return poll.with_run_state(hooks=replace(poll.run_state.hooks, rounds=tuple(rounds), have_rounds_ended=True))
 
 
 def _abandon_blocking_rounds(rounds: list[Round], priority_round: Round) -> list[Round]:
@@ -156,7 +160,7 @@ def _optional_stages(poll: Poll, new_round: Round) -> tuple[Stage, ...]:
 
 
 def _preparing_round_numbers(poll: Poll) -> set[int]:
-    return {round_.number for round_ in poll.run_state.rounds if round_.stage is Stage.PREPARE}
+    return {round_.number for round_ in poll.run_state.hooks.rounds if round_.stage is Stage.PREPARE}
 
 
 def _advance_round(poll: Poll, current: Round, desired: Round | None) -> Round:
@@ -290,7 +294,7 @@ def _rounds_for_replacements(poll: Poll, step_scope: Scope) -> Iterator[Round]:
     """
     is_step_ending = not has_work_or_open_replacements(poll, step_scope)
     machines_by_replacement: dict[str, list[str]] = {}
-    for round_ in poll.run_state.rounds:
+    for round_ in poll.run_state.hooks.rounds:
         if not round_.is_finished:
             machines_by_replacement.setdefault(round_.replacement_name, []).append(round_.machine_name)
 
@@ -378,7 +382,7 @@ def _awaits_only_hooks(pool_plan: PoolGatePlan, removal: Removal) -> bool:
 
 
 def _should_start_hooks(poll: Poll, machine_name: str) -> bool:
-    preparation = poll.run_state.preparations.get(machine_name)
+    preparation = poll.run_state.hooks.preparations.get(machine_name)
     if preparation is not None and preparation.is_exhausted:
         return False
     return not is_removable_now(poll, machine_name)

@@ -16,7 +16,7 @@ from guards.shared.durations import format_duration
 
 def lost_visibility_failure(poll: Poll) -> Finding | None:
     """Return why the run must end because an outage or a jumping clock has lasted too long, or None if it continues."""
-    since = poll.run_state.outage_since
+    since = poll.run_state.connectivity.outage_since
     if since is not None and poll.now - since >= WORKLOAD_OUTAGE_LIMIT and is_cluster_unreachable(poll.snapshot):
         return _outage_finding(poll)
 

@@ -3,7 +3,7 @@
     budget         the finished reboots and deletes, which count against `maxRemediations`
     intent         those that are recorded, but not finished yet
     outcome        the result of the last run
-    progress       the RunState, from which a restarted pod continues
+    progress       the RunState, from which a restarted pod continues, with the fields of its records side by side
     pace           how long replacements have taken, for estimates
     last-copies    the machines that may have the last copy of some data
     request        what the last run was asked to do
@@ -23,6 +23,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from guards.core.checkpoint import RECORD_TYPES, VALUE_FIELDS, with_values
 from guards.core.lease_state import LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.request_record import RequestRecord
 from guards.core.run_state import RunState
@@ -45,7 +46,7 @@ LAST_COPIES_KEY = f"{PREFIX}last-copies"
 REQUEST_KEY = f"{PREFIX}request"
 _KEYS = {_BUDGET_KEY, _INTENT_KEY, OUTCOME_KEY, PROGRESS_KEY, PACE_KEY, LAST_COPIES_KEY, REQUEST_KEY}
 _PROGRESS_KEYS = {"run", "step", "memory"}
-_RUN_STATE_KEYS = {stored_key(field) for field in fields(RunState)}
+_RUN_STATE_KEYS = {stored_key(field) for field in VALUE_FIELDS}
 
 _PLAUSIBLE_YEARS = range(2000, 3000)  # a stored timestamp outside these years counts as corrupt
 MAX_STATE_BYTES = 64 * 1024  # of all state annotations together; the API server rejects more than 256 KiB
@@ -129,11 +130,19 @@ def _parse_run_state(lease: Object, progress: Object) -> RunState | None:
     if not progress:
         return None
     stored = migrate_remedies(migrate_run_state(progress.get("memory")))
-    if isinstance(stored, dict):
-        unknown = (progress.keys() - _PROGRESS_KEYS) | (stored.keys() - _RUN_STATE_KEYS)
-        refuse_unknown_keys(describe_object(lease), (f"{PROGRESS_KEY}.{key}" for key in unknown))
-    run_state: RunState = _validate_json(lease, PROGRESS_KEY, RunState, json.dumps(stored))
-    return run_state
+    if not isinstance(stored, dict):
+        raise _annotation_error(lease, PROGRESS_KEY, "all of it: Input should be an object")
+    unknown = (progress.keys() - _PROGRESS_KEYS) | (stored.keys() - _RUN_STATE_KEYS)
+    refuse_unknown_keys(describe_object(lease), (f"{PROGRESS_KEY}.{key}" for key in unknown))
+    run_state: RunState = _parse_record(lease, stored, RunState)
+    return replace(run_state, **{name: _parse_record(lease, stored, schema) for name, schema in RECORD_TYPES.items()})
+
+
+def _parse_record(lease: Object, stored: Object, schema: Any) -> Any:
+    """Parse those values of the stored run state that belong to the record `schema`."""
+    keys = {stored_key(field) for field in fields(schema) if field.metadata}
+    own_values = {key: value for key, value in stored.items() if key in keys}
+    return _validate_json(lease, PROGRESS_KEY, schema, json.dumps(own_values))
 
 
 def _load_durations(lease: Object) -> dict[str, ReplacementDurations]:
@@ -248,9 +257,9 @@ def _drop_machine_details(run_state: RunState) -> RunState:
     A pod that resumes from this reduced state cannot reboot or delete stuck machines. It also does not know which
     machines were healthy before an outage, so unreachable machines count against the unavailability budget.
     """
-    freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.freed_hosts.items()}
+    freed_hosts = {server: replace(host, ready_peer_names=None) for server, host in run_state.hosts.freed_hosts.items()}
     latest_notifications = list(run_state.notification_delivery.items())[-_MAX_NOTIFICATION_IDS:]
-    return replace(
+    return with_values(
         run_state,
         has_lost_state=True,  # tells the next pod that details are missing
         # Drop the history of each machine, and the time of the last poll that found no outage.
@@ -268,8 +277,8 @@ def _drop_machine_details(run_state: RunState) -> RunState:
         initial_replicas_by_pool={},
         # Shorten the rest.
         freed_hosts=freed_hosts,
-        waits=run_state.waits[:1],  # one is enough to show that the run is waiting
-        broken_workloads=dict(list(run_state.broken_workloads.items())[:1]),
+        waits=run_state.waiting.waits[:1],  # one is enough to show that the run is waiting
+        broken_workloads=dict(list(run_state.waiting.broken_workloads.items())[:1]),
         notification_delivery=dict(latest_notifications),
     )
 
@@ -300,7 +309,11 @@ def _dump_progress(lease_state: LeaseState) -> str | None:
 
 
 def _dump_run_state(run_state: RunState) -> str:
-    return json.dumps(json.loads(type_adapter(RunState).dump_json(run_state, by_alias=True, exclude_defaults=True)))
+    nested = type_adapter(RunState).dump_python(run_state, mode="json", by_alias=True, exclude_defaults=True)
+    stored: Object = {}
+    for key, value in nested.items():
+        stored |= value if key in RECORD_TYPES else {key: value}
+    return json.dumps(stored)
 
 
 def _dump_unless_empty(schema: Any, value: object) -> str | None:

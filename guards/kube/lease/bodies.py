@@ -67,7 +67,7 @@ def for_release(lease: Object, run: HolderIdentity, clock: Clock, outcome: LastR
 
 def set_state(body: Object, lease_state: LeaseState) -> None:
     """Store the state in a body that `for_renewal` has returned."""
-    suspended_until = lease_state.run_state.suspended_until if lease_state.run_state else None
+    suspended_until = lease_state.run_state.suspension.suspended_until if lease_state.run_state else None
     if suspended_until:
         # An old renewTime fires the alert for an unattended rollout. A suspended run has no pod to renew the
         # Lease, so renewTime is set ahead to the end of the suspension.

@@ -28,8 +28,10 @@ def store_observations(api: ManagementCluster, poll: Poll, lease_state: LeaseSta
     released, rebuilt = released_worker_uids(poll), gate.records.rebuilt_keys
     cluster = poll.snapshot.cluster  # after a move, it is initialized only once all its Machines have arrived
     if poll.snapshot.machine_health_checks and cluster.control_plane_initialized and not cluster.deleting:
-        if poll.run_state.last_copy_names != lease_state.last_copy_names:
-            replace_last_copies(api, poll.parameters, lease_state.last_copy_names, poll.run_state.last_copy_names)
+        if poll.run_state.damage.last_copy_names != lease_state.last_copy_names:
+            replace_last_copies(
+                api, poll.parameters, lease_state.last_copy_names, poll.run_state.damage.last_copy_names
+            )
         rebuilt = rebuilt_keys_without_a_run(poll)
     if (released, rebuilt) != (gate.records.released_uids, gate.records.rebuilt_keys):
         body = with_status(gate, {"released": sorted(released), "rebuilt": sorted(rebuilt)})

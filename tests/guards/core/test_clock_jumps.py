@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from guards.core.checkpoint import extract_persisted_state, restore_run_state
+from guards.core.checkpoint import VALUE_FIELDS, extract_persisted_state, restore_run_state, with_values
 from guards.core.model import Machine, Snapshot
 from guards.core.observations import Handover, LifecycleStage, Milestone, Progress
 from guards.core.rollout.advance import build_poll
@@ -21,10 +21,12 @@ from tests.support.core.builders import (
     deleting,
     down,
     machine,
+    make_run_state,
     old,
     parameters,
     snapshot,
     starting,
+    value_of,
 )
 from tests.support.core.looks import last, rules, watch
 from tests.support.core.outages import Step
@@ -137,7 +139,7 @@ def test_object_ages_are_counted_anew_after_each_jump_of_the_api_server_clock() 
     run_state = RunState(started_at=NOON)
     for poll in (at(0, 0), at(10, 3_600), at(20, 0)):
         run_state = build_poll(run_state, poll, parameters()).run_state
-    assert run_state.last_clock_jump_at == after(20)
+    assert run_state.clock.last_clock_jump_at == after(20)
 
 
 @pytest.mark.thorough
@@ -164,7 +166,7 @@ GAPS = [0, 1, 59, 299, 300, 301, 3_600, 86_400, -1, -59, -3_600]
 def remembered() -> RunState:
     seen = snapshot(deleting("cp-2", since=after(-10)), down("cp-4"), down("w-1"), old("w-2"), old("w-3"))
     run_state = build_poll(RunState(started_at=after(-900)), seen, parameters()).run_state
-    return replace(
+    return with_values(
         run_state,
         last_clock_jump_at=after(-500),
         clock_unstable_since=after(-400),
@@ -195,13 +197,13 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
     kept, now = extract_persisted_state(remembered()), after(gap)
     again = restore_run_state(kept, NOON, now)
     credit = timedelta(seconds=min(max(gap, 0), 300))
-    own = [f.name for f in fields(RunState) if f.metadata["persisted"] and not f.metadata["server_time"]]
+    own = [f.name for f in VALUE_FIELDS if f.metadata["persisted"] and not f.metadata["server_time"]]
     own.remove("last_clock_jump_at")  # the origin of object ages, which may always move later
     own.remove("talos_unreachable_since")  # no machine was queried meanwhile: see below
-    assert again.last_clock_jump_at is not None
-    assert timedelta(0) <= now - again.last_clock_jump_at <= timedelta(seconds=500) + credit
-    ages = {name: [NOON - each for each in instants(getattr(kept, name))] for name in own}
-    later = {name: [now - each for each in instants(getattr(again, name))] for name in own}
+    assert again.clock.last_clock_jump_at is not None
+    assert timedelta(0) <= now - again.clock.last_clock_jump_at <= timedelta(seconds=500) + credit
+    ages = {name: [NOON - each for each in instants(value_of(kept, name))] for name in own}
+    later = {name: [now - each for each in instants(value_of(again, name))] for name in own}
     assert sum(map(len, ages.values())) >= 7
     assert later == {name: [age + credit for age in found] for name, found in ages.items()}
 
@@ -210,9 +212,9 @@ def test_run_timers_advance_by_at_most_five_minutes_while_no_pod_is_running(gap:
 def test_pod_restart_changes_no_saved_run_state_except_timestamps_from_the_pods_own_clock(gap: int) -> None:
     kept = extract_persisted_state(remembered())
     again = restore_run_state(kept, NOON, after(gap))
-    for field in fields(RunState):
-        if not instants(getattr(kept, field.name)) or field.metadata.get("server_time"):
-            assert getattr(again, field.name) == getattr(kept, field.name), field.name
+    for field in VALUE_FIELDS:
+        if not instants(value_of(kept, field.name)) or field.metadata.get("server_time"):
+            assert value_of(again, field.name) == value_of(kept, field.name), field.name
 
 
 @pytest.mark.parametrize(
@@ -222,10 +224,10 @@ def test_restarted_pod_measures_object_ages_from_zero_if_the_server_clock_may_ha
     gap: int, anew: bool
 ) -> None:
     """After a gap of over five minutes, or over 30 s backwards, the server's clock may have jumped unobserved."""
-    kept = replace(extract_persisted_state(remembered()), last_clock_jump_at=None)
-    assert restore_run_state(kept, NOON, after(gap)).last_clock_jump_at == (after(gap) if anew else None)
-    assert kept.talos_unreachable_since
-    assert bool(restore_run_state(kept, NOON, after(gap)).talos_unreachable_since) is not anew, (
+    kept = with_values(extract_persisted_state(remembered()), last_clock_jump_at=None)
+    assert restore_run_state(kept, NOON, after(gap)).clock.last_clock_jump_at == (after(gap) if anew else None)
+    assert kept.failures.talos_unreachable_since
+    assert bool(restore_run_state(kept, NOON, after(gap)).failures.talos_unreachable_since) is not anew, (
         "who was silent may have spoken meanwhile"
     )
 
@@ -238,8 +240,10 @@ def test_lease_stores_startup_progress_only_for_machines_that_are_not_ready() ->
         Milestone("w-1", WORKERS, LifecycleStage.HAS_A_NODE, NOON),
         Milestone("w-2", WORKERS, LifecycleStage.READY, NOON),
     )
-    kept = RunState(started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON})
-    assert extract_persisted_state(kept).milestones == {"way": way, "fell": ready}
+    kept = make_run_state(
+        started_at=NOON, milestones={"way": way, "ready": ready, "fell": ready}, down_since={"fell": NOON}
+    )
+    assert extract_persisted_state(kept).progress.milestones == {"way": way, "fell": ready}
 
 
 @pytest.mark.parametrize("ahead", [31, 3_600, 86_400])

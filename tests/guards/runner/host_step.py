@@ -44,12 +44,12 @@ class HostStep(ApiServer):
         return with_snapshot(poll_with(*hosts, **RUN | self.facts), taken_at=self.now())
 
     def try_reboot(self, host: FreedHost) -> FreedHost:
-        return self.rebooter.try_reboot(self.poll_with(host), host).run_state.freed_hosts[host.server_name]
+        return self.rebooter.try_reboot(self.poll_with(host), host).run_state.hosts.freed_hosts[host.server_name]
 
     def stored_hosts(self) -> list[FreedHost]:
         """Return the hosts that the next pod would find in the Lease."""
         lease_state, _ = self.session.lock.read_without_acquiring()
-        return list(lease_state.run_state.freed_hosts.values()) if lease_state.run_state else []
+        return list(lease_state.run_state.hosts.freed_hosts.values()) if lease_state.run_state else []
 
     def log_line(self, _now, text, _event=None):
         self.lines.append(str(text))

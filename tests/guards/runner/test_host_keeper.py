@@ -35,11 +35,11 @@ def test_installation_of_a_host_in_use_is_stored_at_once(step, freed, is_stored)
 def test_host_is_released_only_when_its_server_can_be_read(step) -> None:
     left = host(HostStage.LEFT)
     step.errors["list Server"] = [Unreachable("reset")]
-    assert step.tracker.track_hosts(step.poll_with(left)).run_state.freed_hosts == {"s-0": left}
+    assert step.tracker.track_hosts(step.poll_with(left)).run_state.hosts.freed_hosts == {"s-0": left}
     assert "Unreachable" in step.lines[0]
 
     step.wait(10)
-    assert step.tracker.track_hosts(step.poll_with(left)).run_state.freed_hosts["s-0"].stage is HostStage.RELEASED
+    assert step.tracker.track_hosts(step.poll_with(left)).run_state.hosts.freed_hosts["s-0"].stage is HostStage.RELEASED
 
 
 @pytest.mark.parametrize(("seconds", "attempts"), [(9, 1), (10, 2)])
@@ -62,14 +62,14 @@ def test_nothing_is_asked_without_a_freed_host_or_the_permission(step, hosts, fa
 @pytest.mark.parametrize(("verdict", "reboots"), [(WAIT, 1), (replace(WAIT, exit=Exit.DONE), 0)])
 def test_host_is_rebooted_unless_the_step_is_ending(step, verdict, reboots) -> None:
     poll, _ = step.tracker.reboot_due_hosts(step.poll_with(host()), verdict)
-    assert len(step.reboots) == poll.run_state.freed_hosts["s-0"].reboot_count == reboots
+    assert len(step.reboots) == poll.run_state.hosts.freed_hosts["s-0"].reboot_count == reboots
 
 
 def test_storage_is_read_for_a_reboot_by_hand_after_renewing_the_lease(step) -> None:
     step.facts = {"storage": ROOK, "reboot_freed": False}
     step.storage_risks = (RISK,)
     poll, _ = step.tracker.reboot_due_hosts(step.poll_with(host()), WAIT)
-    assert poll.run_state.freed_hosts == {"s-0": host(storage_risks=(RISK,))}
+    assert poll.run_state.hosts.freed_hosts == {"s-0": host(storage_risks=(RISK,))}
     assert step.requests == ["update Lease", "read storage"]
 
 

@@ -12,7 +12,6 @@ import pytest
 from guards import steps
 from guards.core.lease_state import LeaseState
 from guards.core.rounds import Round
-from guards.core.run_state import RunState
 from guards.core.verdict import Decision, Result
 from guards.exits import Exit
 from guards.kube.errors import Forbidden, NotFound, Unreachable
@@ -20,7 +19,7 @@ from guards.kube.lease.annotations import encode_lease_state
 from guards.runner.rounds import MAX_LEASE_SILENCE, run_round
 from guards.shared.argo.stages import Stage
 from guards.subcommand_parameters import RoundParameters
-from tests.support.core.builders import NOON, parameters
+from tests.support.core.builders import NOON, make_run_state, parameters
 from tests.support.hooks.nodes import node
 from tests.support.hooks.polls import AFTER, BEFORE, END, hooks
 from tests.support.rollouts.watched import inputs
@@ -28,7 +27,7 @@ from workflows.rehearse.pods import OutputJournal
 
 
 def lease(*rounds: Round, run: str = "uid", ended: bool = False) -> dict:
-    run_state = RunState(started_at=NOON, rounds=rounds, have_rounds_ended=ended)
+    run_state = make_run_state(started_at=NOON, rounds=rounds, have_rounds_ended=ended)
     found = encode_lease_state(LeaseState(run_state=run_state, saved_by_run_uid=run, saved_by_step="workers"))
     return {"metadata": {"resourceVersion": "1", "annotations": {k: v for k, v in found.items() if v is not None}}}
 

@@ -121,7 +121,7 @@ BUGS = (
         "tests/guards/kube/test_pace.py::test_constant_changes_cause_at_most_two_reads_per_second"),
     Bug("storm-of-lists", "guards/runner/poller.py", "throttle = min(self.observer.rate_limiter.seconds_until_allowed(), seconds)", "throttle = 0.0",
         STORMS + "test_event_storm_without_progress_causes_at_most_15_requests_a_minute"),
-    Bug("milestone-without-worth", RUN, "if poll.run_state.last_progress_by_scope != run_state.last_progress_by_scope:", "if False:",
+    Bug("milestone-without-worth", RUN, "if poll.run_state.progress.last_progress_by_scope != run_state.progress.last_progress_by_scope:", "if False:",
         STORMS + "test_step_polls_more_often_in_a_flood_of_watch_events_while_the_rollout_makes_progress"),
     Bug("storm-of-watches", CLIENT, "max(self.read_limiter.record_request(), self._watch_limiter.record_request())", "self.read_limiter.record_request()",
         "tests/guards/kube/api/test_watch.py::test_repeatedly_closed_watches_restart_at_most_twice_a_minute"),

@@ -22,7 +22,7 @@ BUGS = (
     # etcd members
     # incomplete rollouts
     Bug("n-old-lists", DECIDE, "    if not snapshot.is_full_read:\n", "    if False:\n", N + "test_success_is_reported_only_after_relisting_every_resource_kind"),
-    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None", "None",
+    Bug("n-update-in-place", "guards/core/rollout/tracking/completion.py", "UPDATE_SETTLE_TIME if scope in poll.run_state.updates.in_place_update_scopes else None", "None",
         N + "test_run_waits_ninety_seconds_after_an_in_place_update_before_completing"),
     Bug("n-min-ready-is-a-stall", "guards/core/rollout/tracking/progress.py", "poll.progress_timeout(scope) + settle_time", "poll.progress_timeout(scope)",
         N + "test_waiting_for_min_ready_seconds_does_not_time_out"),
@@ -31,7 +31,7 @@ BUGS = (
     Bug("n-unknown-is-done", DONE, "    if pool.unknown_state_reasons:\n        reasons", "    if False:\n        reasons",
         N + "test_rollout_is_never_reported_as_complete_while_a_machine_or_pool_state_is_uncertain"),
     # remediation actions
-    Bug("a-unasked-time-counts", SILENCE, "now - run_state.talos_queried_at > _MAX_QUERY_GAP", "False",
+    Bug("a-unasked-time-counts", SILENCE, "now - run_state.failures.talos_queried_at > _MAX_QUERY_GAP", "False",
         S + "test_unreachable_timer_restarts_after_long_gap_between_queries"),
     Bug("a-silence-of-all", SILENCE, "\n        and _others_answer(machine, answers)", "",
         S + "test_time_in_which_all_machines_were_unreachable_does_not_count_against_the_stuck_machine"),

@@ -35,7 +35,7 @@ def fails_after_the_hook(lab: Hooked, seconds: float, *, times: int = 1, delay: 
 def stored_waits(lab: Hooked) -> str:
     lease = lab.find("Lease", lease_name("homelab"))
     state = parse_lease_state(lease.body | {"metadata": {"annotations": lease.annotations}})
-    return "; ".join(each.text for each in state.run_state.waits)
+    return "; ".join(each.text for each in state.run_state.waiting.waits)
 
 
 @pytest.mark.parametrize(("seconds", "calls"), [(480, 1), (780, 2)], ids=["8 minutes", "13 minutes"])

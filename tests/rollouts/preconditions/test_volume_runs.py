@@ -54,7 +54,7 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     lab.run(600, scope="workers", **ON)
     (page,) = lab.urgent
     assert re.search(r"submit .*--scope workers", page.text)
-    (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).run_state.waits
+    (wait,) = parse_lease_state(lab.get(LEASE, "default", lease_name("homelab"))).run_state.waiting.waits
     first, *others = build_wait_warning(make_poll(run_state={"waits": (wait,)}), wait.finding).remedies
     assert not first.is_last_resort
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]

@@ -3,9 +3,13 @@
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import cache
+from typing import Any
 
+from guards.core.checkpoint import values_of, with_values
 from guards.core.model import ClusterFacts, Machine, Pool, Snapshot, Strategy
 from guards.core.observations import Downtime
+from guards.core.poll import Poll
+from guards.core.run_state import RunState
 from guards.parameters import Parameters, Scope
 from guards.shared.values import Ready, Reference
 
@@ -21,6 +25,20 @@ def after(seconds: float) -> datetime:
 def parameters(**changes: object) -> Parameters:
     """Return run parameters under which remediation may also delete, so that its rules face both actions."""
     return Parameters.model_validate({"clusterName": "homelab", "remediate": "reboot-delete", **changes})
+
+
+def make_run_state(started_at: datetime, **values: Any) -> RunState:
+    """Return a run state with these values, whichever of its records holds them."""
+    return with_values(RunState(started_at), **values)
+
+
+def value_of(run_state: RunState, name: str) -> Any:
+    return values_of(run_state, [name])[name]
+
+
+def with_state(poll: Poll, **values: Any) -> Poll:
+    """Return the poll with these values of its run state changed."""
+    return replace(poll, run_state=with_values(poll.run_state, **values))
 
 
 def machine(name: str, **changes: object) -> Machine:

@@ -13,7 +13,6 @@ from guards.core.permits import MACHINE, Gate, Permit
 from guards.core.poll import Poll
 from guards.core.readings import CheckReading
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
-from guards.core.run_state import RunState
 from guards.shared.check_specs import Check, PrometheusCheck, encode_checks
 from guards.shared.values import Ready
 from tests.support.core.builders import (
@@ -23,6 +22,7 @@ from tests.support.core.builders import (
     WORKERS,
     after,
     machine,
+    make_run_state,
     parameters,
     pool,
     snapshot,
@@ -68,7 +68,7 @@ def make_poll(
     seen = replace(seen, server_clock_offset=AHEAD, check_readings=readings)
     canary = json.dumps({key: {"soak": time} for key, time in soak.items()}) if soak else ""
     asked = parameters(**{"enforce": True, "checks": encode_checks(checks), "canary": canary, **settings})
-    poll = Poll(seen, RunState(**{"started_at": seen.taken_at, "downtimes": watched(seen), **run_state}), asked)
+    poll = Poll(seen, make_run_state(**{"started_at": seen.taken_at, "downtimes": watched(seen), **run_state}), asked)
     entries = {group.pool_key: " ".join(group.roster_entries) for group in group_machines_by_pool(poll)} | dict(roster)
     rosters = {key: frozenset(text.split()) for key, text in entries.items() if text is not None}
     gate = Gate(permits=tuple(permits), records=ReplacementRecords(tuple(records), rosters, stored_uid))

@@ -13,10 +13,9 @@ from guards.core.model import Machine, MachineSet, Pool, Snapshot
 from guards.core.permits import MACHINE, MACHINE_SET, Gate, Override, Permit
 from guards.core.poll import Poll
 from guards.core.replacements import Cause, Replacement, ReplacementRecords
-from guards.core.run_state import RunState
 from guards.shared.values import Ready
 from tests.support.core import builders
-from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after
+from tests.support.core.builders import CLUSTER, CP, LONG_AGO, NOON, WORKERS, after, make_run_state
 
 OLD, NEW = "old old old", "new new new"
 VERSION = "v1.35.1"
@@ -106,7 +105,9 @@ def make_poll(
     machines = [machine for name, (states, _) in described.items() for machine in _machines(name, states)]
     pools = tuple(_pool(name, machines, dict(each)) for name, (_, each) in described.items() if each is not None)
     snapshot = Snapshot(NOON, replace(CLUSTER, **dict(cluster)), pools, tuple(machines), is_full_read=whole)
-    remembered = RunState(**{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(run_state))
+    remembered = make_run_state(
+        **{"started_at": after(-3600), "downtimes": builders.watched(snapshot)} | dict(run_state)
+    )
     poll = Poll(snapshot, remembered, builders.parameters(**{"enforce": True} | parameters))
     stored = ReplacementRecords(
         tuple(records), {group.pool_key: group.roster_entries for group in group_machines_by_pool(poll)}, CLUSTER.uid

@@ -21,6 +21,7 @@ from tests.support.core.builders import (
     deleting,
     down,
     machine,
+    make_run_state,
     old,
     parameters,
     pool,
@@ -192,5 +193,5 @@ def test_machine_that_takes_long_to_start_is_slow_but_not_stalled_if_it_recently
     """The machine was created 40 minutes ago, and its infrastructure became ready a minute ago."""
     one = starting("w-1", after(-40 * 60), infrastructure_ready=True)
     reached = {one.uid: Milestone(one.name, one.scope, LifecycleStage.INFRASTRUCTURE_READY, after(-60))}
-    poll = Poll(snapshot(one), RunState(started_at=after(-41 * 60), milestones=reached), parameters())
+    poll = Poll(snapshot(one), make_run_state(started_at=after(-41 * 60), milestones=reached), parameters())
     assert classify_delay(one, poll, 5 * MINUTE) is Delay.SLOW

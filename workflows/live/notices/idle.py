@@ -212,7 +212,7 @@ def _awaited_host(situation: Situation, replacement: Replacement) -> FreedHost |
     if not (run_state and can_read_servers(situation.poll) and is_any_host_awaited(situation.poll)):
         return None
 
-    for host in run_state.freed_hosts.values():
+    for host in run_state.hosts.freed_hosts.values():
         if host.machine_name in (replacement.removed_machine_name, replacement.name):
             return host
     return None
@@ -257,9 +257,9 @@ def _last_workload_wait(situation: Situation, replacement: Replacement) -> Wait 
     run_state = situation.lease_state.run_state
     if run_state is None or not needs_workload_comparison(situation.poll, replacement):
         return None
-    if replacement.successor_name in run_state.broken_workloads:
-        return run_state.broken_workloads[replacement.successor_name]
-    for wait in run_state.waits:
+    if replacement.successor_name in run_state.waiting.broken_workloads:
+        return run_state.waiting.broken_workloads[replacement.successor_name]
+    for wait in run_state.waiting.waits:
         if wait.rule == "workload" and wait.key == replacement.name:
             return wait
     return None

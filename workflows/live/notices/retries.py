@@ -122,8 +122,8 @@ def _successor_seemed_healthy(situation: Situation, replacement: Replacement) ->
     run_state = situation.lease_state.run_state
     if run_state is None:
         return False
-    has_timed_wait = any(wait.until for wait in run_state.waits)
-    return has_timed_wait and not any(is_failing_check(wait) for wait in run_state.waits)
+    has_timed_wait = any(wait.until for wait in run_state.waiting.waits)
+    return has_timed_wait and not any(is_failing_check(wait) for wait in run_state.waiting.waits)
 
 
 def _may_need_a_retry(situation: Situation, replacement: Replacement) -> bool:

@@ -32,10 +32,10 @@ def _exceeded_limits(situation: Situation, run_timeout: timedelta | None) -> Ite
         time_used = snapshot.server_time - run.started_at
     machines_replaced = 0
     if run and stored_state and situation.lease_state.saved_by_run_uid == run.uid:
-        time_used -= stored_state.total_wait_duration  # deliberate waits do not count against the deadline
-        if stored_state.waiting_since:
-            time_used -= snapshot.taken_at - stored_state.waiting_since
-        machines_replaced = stored_state.replaced_count
+        time_used -= stored_state.waiting.total_wait_duration  # deliberate waits do not count against the deadline
+        if stored_state.waiting.waiting_since:
+            time_used -= snapshot.taken_at - stored_state.waiting.waiting_since
+        machines_replaced = stored_state.tally.replaced_count
 
     estimate = estimate_time_left(situation.poll_with_run_scope, situation.pool_timings)
     time_limit = poll.parameters.deadline or run_timeout or situation.mode.run_timeout

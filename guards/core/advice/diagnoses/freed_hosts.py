@@ -84,7 +84,7 @@ def last_copy_host_findings(poll: Poll) -> Iterator[Finding]:
     Without the warning, the operator would see a Machine that waits for a host, and might reset the host and so wipe
     it.
     """
-    for host in poll.run_state.freed_hosts.values():
+    for host in poll.run_state.hosts.freed_hosts.values():
         if not _awaits_reboot(poll, host) or not is_needed_for_successor(poll, host):
             continue
         risks = data_risks(poll, host)

@@ -71,11 +71,11 @@ def simulate_next_run(
         poll.run_state,
         workflow=workflow,
         pinned_pools={},
-        backup_restore_evidence="",
-        repair_target_uids=None,
+        cluster=replace(poll.run_state.cluster, backup_restore_evidence=""),
+        damage=replace(poll.run_state.damage, repair_target_uids=None),
         named_machine=named_machine,
         is_read_only=True,
-        waits=(),
+        waiting=replace(poll.run_state.waiting, waits=()),
     )
     next_parameters = of_kind.model_copy(update=defaults | parameters)
     return Poll(poll.snapshot, run_state, next_parameters)

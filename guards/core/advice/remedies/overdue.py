@@ -98,7 +98,7 @@ def undo_hook_remedies(poll: Poll, wait: Wait) -> tuple[Remedy, ...]:
     """Return the advice for a check that began to fail when `beforeMachine` hooks ran. Empty for any other wait."""
     if wait.rule != "check":
         return ()
-    hooks = poll.run_state.suspected_hooks_by_wait.get(blame_key(wait))
+    hooks = poll.run_state.hooks.suspected_hooks_by_wait.get(blame_key(wait))
     if not hooks:
         return ()
 

@@ -77,7 +77,7 @@ def close_record_remedy(poll: Poll, record: Replacement) -> Remedy:
 def _possible_last_copies(poll: Poll, record: Replacement) -> list[Machine]:
     """Return the machines outside this replacement that are down and may hold data.
 
-    A machine counts even if `RunState.last_copy_names` lists it. The `explain` command computes that list without
+    A machine counts even if `DamageState.last_copy_names` lists it. The `explain` command computes that list without
     storing it, so a later run may not know of the machine.
     """
     machines = []

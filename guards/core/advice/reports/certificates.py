@@ -103,7 +103,7 @@ def _needs_rotation(poll: Poll, pool: Pool, machine: Machine) -> bool:
 def _why_late(poll: Poll, pool: Pool, machines: list[Machine]) -> str:
     """Schedule the machines one after another, and describe the first that misses its date. Empty if none does."""
     next_start_at = poll.snapshot.server_time
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         if wait.until and wait.pool == pool.reference:
             next_start_at = max(next_start_at, wait.until)
 

@@ -31,7 +31,7 @@ def deadline_warnings(
     """
     is_assumed = False
     if time_left is None:
-        is_assumed = not any(poll.run_state.replacement_durations.values())
+        is_assumed = not any(poll.run_state.pace.replacement_durations.values())
         time_left = _estimate_time_left(poll)
 
     if not poll.parameters.kind.rolls_out or not deadline:
@@ -102,7 +102,9 @@ def _pending_counts(poll: Poll) -> dict[Pool, int]:
 
 def _estimate_time_left(poll: Poll) -> timedelta:
     """Estimate the rest of the rollout from the replacement times that have been measured."""
-    median_by_pool = {pool: median_low(times) for pool, times in poll.run_state.replacement_durations.items() if times}
+    median_by_pool = {
+        pool: median_low(times) for pool, times in poll.run_state.pace.replacement_durations.items() if times
+    }
     default_time = median_low(median_by_pool.values()) if median_by_pool else _DEFAULT_REPLACEMENT_TIME
 
     times = {}

@@ -38,7 +38,7 @@ def report_gate_state(poll: Poll) -> Iterator[Finding]:
     """Yield all gate findings for the log and the status screen. Yield nothing in watch mode."""
     if not poll.parameters.enforce:
         return
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         if wait.rule == "deadlock":
             yield Finding(wait.rule, wait.reason, remedies=wait.remedies)
     yield from leftover_member_findings(poll)
@@ -100,7 +100,7 @@ def _other_wait_findings(poll: Poll) -> list[Finding]:
                 waits.append(replace(wait, remedies=()))
             else:
                 waits.append(wait)
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         # Waits before a removal are covered above, and `report_gate_state` reports a deadlock itself.
         if not wait.delayed_machines_text and wait.rule != "deadlock":
             waits.append(wait)
@@ -112,7 +112,7 @@ def hidden_workload_findings(poll: Poll) -> Iterator[Finding]:
     waits: list[Wait] = []
     for pool_plan in plan(poll):
         waits += pool_plan.waits
-    waits += [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
+    waits += [wait for wait in poll.run_state.waiting.waits if not wait.delayed_machines_text]
     for broken in find_broken_workloads(poll).values():
         # A routine wait means that a new result is about to arrive.
         if not any(

@@ -35,21 +35,21 @@ def record_downtimes(poll: Poll) -> RunState:
         return run_state
 
     elapsed = timedelta(0)
-    if run_state.last_polled_at:  # None at a pod's first poll
-        elapsed = poll.now - run_state.last_polled_at
+    if run_state.polls.last_polled_at:  # None at a pod's first poll
+        elapsed = poll.now - run_state.polls.last_polled_at
 
     downtimes = {}
     for machine in filter(_lacks_a_ready_node, find_unavailable_machines(poll.snapshot)):
         last_transition = machine.node_ready_since if machine.node_name else machine.ready_since
         failed_at = last_transition or machine.created_at
-        previous = run_state.downtimes.get(machine.uid)
+        previous = run_state.failures.downtimes.get(machine.uid)
         if previous is None or previous.failed_at != failed_at:
             downtimes[machine.uid] = Downtime(failed_at)
         elif is_state_unknown(machine):  # this poll has not seen it down
             downtimes[machine.uid] = previous
         else:
             downtimes[machine.uid] = replace(previous, observed_duration=previous.observed_duration + elapsed)
-    return replace(run_state, downtimes=downtimes)
+    return replace(run_state, failures=replace(run_state.failures, downtimes=downtimes))
 
 
 def _lacks_a_ready_node(machine: Machine) -> bool:
@@ -69,7 +69,7 @@ def _remaining_watch_time(poll: Poll, machine: Machine) -> timedelta:
         return timedelta(0)
     if classify_loss(poll, machine) not in (Loss.BROKEN, Loss.DEGRADED):
         return timedelta(0)
-    recorded = poll.run_state.downtimes.get(machine.uid)
+    recorded = poll.run_state.failures.downtimes.get(machine.uid)
     seen_down_for = recorded.observed_duration if recorded else timedelta(0)
     return max(_required_downtime(poll) - seen_down_for, timedelta(0))
 

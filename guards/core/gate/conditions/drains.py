@@ -36,7 +36,7 @@ def machines_to_drain(poll: Poll, pool: Pool, removal: Removal) -> list[Machine]
 
 
 def find_drain(poll: Poll, machine_name: str) -> Drain | None:
-    preparation = poll.run_state.preparations.get(machine_name)
+    preparation = poll.run_state.hooks.preparations.get(machine_name)
     return preparation.drain if preparation else None
 
 

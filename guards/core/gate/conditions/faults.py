@@ -65,7 +65,7 @@ def _is_failing(poll: Poll, record: Replacement) -> bool:
     if reading := latest_reading(poll, record):
         return not reading.is_passing
     # One that has not come up, or has its permit already, is not compared.
-    return record.successor_name in poll.run_state.broken_workloads or build_comparison(poll, record) is None
+    return record.successor_name in poll.run_state.waiting.broken_workloads or build_comparison(poll, record) is None
 
 
 # What a person's run may replace again
@@ -202,7 +202,7 @@ def _blamed_by(poll: Poll, record: Replacement) -> set[str]:
     reading = latest_reading(poll, record)
     if reading is None or reading.error:
         # A successor is not compared once it has its permit, and must keep its turn.
-        return {record.successor_name} & poll.run_state.broken_workloads.keys()
+        return {record.successor_name} & poll.run_state.waiting.broken_workloads.keys()
 
     names = set()
     for regression in reading.regressions:

@@ -34,7 +34,7 @@ def record_connection(poll: Poll) -> RunState:
     """Record that the cluster is connected, so that a lost Secret cannot turn the rule off for this run."""
     if not poll.snapshot.heartbeats:
         return poll.run_state
-    return replace(poll.run_state, was_cluster_connected=True)
+    return replace(poll.run_state, nodes=replace(poll.run_state.nodes, was_cluster_connected=True))
 
 
 def heartbeat_waits(poll: Poll, _pool: Pool, removal: Removal) -> Iterator[Wait]:
@@ -60,7 +60,7 @@ def final_heartbeat_waits(poll: Poll) -> tuple[Wait, ...]:
         return ()
     if poll.run_state.is_read_only:  # a read-only CLI command repeats what the run has stored
         # A stored wait names the machines whose removal it delays. One without names delays the step's end.
-        final_waits = [wait for wait in poll.run_state.waits if not wait.delayed_machines_text]
+        final_waits = [wait for wait in poll.run_state.waiting.waits if not wait.delayed_machines_text]
         return tuple(wait for wait in final_waits if wait.rule == "heartbeat")
     return tuple(_check_heartbeats(poll, exempt=None))
 
@@ -84,7 +84,7 @@ def _check_heartbeats(poll: Poll, exempt: Machine | None) -> Iterator[Wait]:
     """Yield at most one wait for the heartbeats of the Ready Nodes. The machine `exempt` needs no heartbeat."""
     heartbeats = poll.snapshot.heartbeats
     if heartbeats is None:
-        if poll.run_state.was_cluster_connected:
+        if poll.run_state.nodes.was_cluster_connected:
             yield _disconnected_wait(poll)
         return
     if heartbeats.error or heartbeats.is_outdated(poll.now):

@@ -78,7 +78,7 @@ def _unknown_machine_refusals(poll: Poll) -> Iterator[Finding]:
         return
     if pin and pin.pool_key:
         namesake = poll.snapshot.find_machine(name)
-        may_be_successor = own_go_aheads(poll) or (pin.uses_permit and poll.run_state.replaced_count)
+        may_be_successor = own_go_aheads(poll) or (pin.uses_permit and poll.run_state.tally.replaced_count)
         if namesake and namesake.uid != pin.uid and not may_be_successor:
             yield _refusal(
                 f"{name} has a new UID, so it may be another machine", commands.inspect_machines_remedy(poll)

@@ -111,7 +111,7 @@ def _checks_replaced_by_word(poll: Poll, pool: Pool, removal: Removal) -> list[C
 
 def _has_passed_despite(poll: Poll, check: Check, machine: Machine) -> bool:
     """Return whether this run saw the check pass with the machine as it is. If it fails now, the fault is a new one."""
-    period = poll.run_state.check_passing_periods.get(check.key)
+    period = poll.run_state.checks.check_passing_periods.get(check.key)
     if period is None:
         return False
     failed_at = machine.ready_since if is_down(machine, poll) else None
@@ -189,7 +189,7 @@ def _last_disturbance_time(poll: Poll, pool: Pool, started_replacements: list[Re
         if machine.node_name and not _is_scale_up(poll, machine):
             times.append(machine.ready_since)
 
-    times += [each.drain.ended_at for each in poll.run_state.preparations.values() if each.drain]
+    times += [each.drain.ended_at for each in poll.run_state.hooks.preparations.values() if each.drain]
 
     # In the pool itself, even a machine from a scale-up counts.
     times += [machine.ready_since for machine in poll.snapshot.machines_in_pool(pool) if machine.node_name]
@@ -275,7 +275,7 @@ def _doubts_about_the_cause(poll: Poll, check: Check, broken: Machine) -> Iterat
 
 def _last_pass_at_failure(poll: Poll, check: Check, broken: Machine) -> datetime | None:
     """Return when the check last passed, or None unless it was passing when the machine failed."""
-    period = poll.run_state.check_passing_periods.get(check.key)
+    period = poll.run_state.checks.check_passing_periods.get(check.key)
     failed_at = broken.node_ready_since
     if period is None or failed_at is None:
         return None
@@ -313,9 +313,9 @@ def describe_other_outages(poll: Poll, excluded: Machine) -> Iterator[str]:
 def record_check_passes(poll: Poll) -> RunState:
     """Record the latest period in which a check passed without interruption, if a rule may ask for it."""
     clock_offset = poll.snapshot.server_clock_offset
-    periods = dict(poll.run_state.check_passing_periods)
+    periods = dict(poll.run_state.checks.check_passing_periods)
     for check, reading in poll.snapshot.check_readings.items():
         if (check.skip_for_repair or poll.parameters.kind is RunKind.REPLACE) and reading.last_passing_period:
             first_pass, last_pass = reading.last_passing_period
             periods[check.key] = (first_pass + clock_offset, last_pass + clock_offset)
-    return replace(poll.run_state, check_passing_periods=periods)
+    return replace(poll.run_state, checks=replace(poll.run_state.checks, check_passing_periods=periods))

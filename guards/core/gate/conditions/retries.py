@@ -34,7 +34,7 @@ def retry_holds(poll: Poll, pool: Pool, removal: Removal, allowed: Sequence[Remo
         yield Finding("retry", f"a retry needs every other machine, and {reason}")
 
     # If hooks for the failed successor were still running, their success would count for the next successor.
-    for machine_round in poll.run_state.rounds:
+    for machine_round in poll.run_state.hooks.rounds:
         if machine_round.stage is Stage.FINISH and not machine_round.is_finished:
             yield Finding("retry", f"the afterMachine hooks of {machine_round.machine_name} are still running")
     for earlier in allowed:

@@ -46,7 +46,7 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         is_no_remedy = pool in poll.unnamed_pools or _is_over_budget(poll, pool.scope)
         remedies = () if is_no_remedy else (new_run_remedy(_submit_with(poll, pool)),)
         yield Finding("scope", "not in this run's scope", remedies=remedies)
-    if poll.run_state.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
+    if poll.run_state.cluster.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
         start_again = new_run_remedy(commands.submit(poll))
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 

@@ -20,9 +20,9 @@ from guards.parameters import Scope
 
 def damaged_uids(poll: Poll) -> frozenset[str]:
     """Return the UIDs of the machines that the repair run found down, or that one would find if it began now."""
-    if poll.run_state.repair_target_uids is None:
+    if poll.run_state.damage.repair_target_uids is None:
         return poll.memoize(_unrecovered_uids)
-    return poll.run_state.repair_target_uids
+    return poll.run_state.damage.repair_target_uids
 
 
 def remaining_damaged_uids(poll: Poll) -> frozenset[str]:
@@ -34,14 +34,14 @@ def _unrecovered_uids(poll: Poll) -> frozenset[str]:
     """Return the unavailable machines, and those that were down earlier and have only just become Ready again."""
     uids = {machine.uid for machine in recorded_last_copies(poll)}
     uids.update(machine.uid for machine in find_unavailable_machines(poll.snapshot))
-    uids.update(poll.run_state.repair_target_uids or ())
+    uids.update(poll.run_state.damage.repair_target_uids or ())
     once_down = [machine for machine in poll.snapshot.machines if machine.uid in uids]
     return frozenset(machine.uid for machine in once_down if not is_in_service(machine, poll))
 
 
 def recorded_last_copies(poll: Poll) -> list[Machine]:
     """Return the machines noted as possibly holding the last copy of some data. An entry is a name or a UID."""
-    stored = poll.run_state.last_copy_names | _found_down_names(poll)
+    stored = poll.run_state.damage.last_copy_names | _found_down_names(poll)
     if not stored:
         return []
     return [machine for machine in poll.snapshot.machines if machine.name in stored or machine.uid in stored]
@@ -50,15 +50,15 @@ def recorded_last_copies(poll: Poll) -> list[Machine]:
 def record_found_down(poll: Poll) -> RunState:
     """Begin the record of last copies if there is none. From then on, the ordinary rules keep it."""
     run_state = poll.run_state
-    if not run_state.lacks_last_copies:
+    if not run_state.damage.lacks_last_copies:
         return run_state
-    names = run_state.last_copy_names | _found_down_names(poll)
-    return replace(run_state, last_copy_names=names, lacks_last_copies=False)
+    names = run_state.damage.last_copy_names | _found_down_names(poll)
+    return replace(run_state, damage=replace(run_state.damage, last_copy_names=names, lacks_last_copies=False))
 
 
 def _found_down_names(poll: Poll) -> frozenset[str]:
     """Without a record, return the machines that are down or hidden. Another may have been wiped meanwhile."""
-    if not (poll.run_state.lacks_last_copies and poll.parameters.enforce):
+    if not (poll.run_state.damage.lacks_last_copies and poll.parameters.enforce):
         return frozenset()
     down = exclude_deleting(find_unavailable_machines(poll.snapshot))
     return frozenset(machine.name for machine in down if not has_never_served(poll, machine))

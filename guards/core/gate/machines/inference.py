@@ -58,7 +58,7 @@ def _successor_records(poll: Poll, group: PoolMachines, provisioned: list[Machin
 
 def _is_rolling_out(poll: Poll, group: PoolMachines) -> bool:
     """Return whether the pool has outdated machines, or unfinished checks that no replacement record covers."""
-    if group.pool is not None and group.pool.uid in poll.run_state.unconfirmed_pool_uids:
+    if group.pool is not None and group.pool.uid in poll.run_state.checks.unconfirmed_pool_uids:
         return True
     return any(machine.outdated_reasons for machine in group.machines)
 

@@ -147,7 +147,12 @@ def _unconfirmed_records(poll: Poll) -> list[Replacement]:
 def record_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
     repair_target_uids = remaining_damaged_uids(poll) if poll.is_repairing else None
-    return replace(poll.run_state, repair_target_uids=repair_target_uids, last_copy_names=_last_copies_to_keep(poll))
+    return replace(
+        poll.run_state,
+        damage=replace(
+            poll.run_state.damage, repair_target_uids=repair_target_uids, last_copy_names=_last_copies_to_keep(poll)
+        ),
+    )
 
 
 def _last_copies_to_keep(poll: Poll) -> frozenset[str]:
@@ -167,7 +172,7 @@ def _absent_last_copies(poll: Poll) -> frozenset[str]:
     """
     names = [machine.name for machine in poll.snapshot.machines]
     uids = [machine.uid for machine in poll.snapshot.machines]
-    return poll.run_state.last_copy_names.difference(names, uids, poll.parameters.repair_machines)
+    return poll.run_state.damage.last_copy_names.difference(names, uids, poll.parameters.repair_machines)
 
 
 def down_machines_with_data(poll: Poll) -> list[Machine]:
@@ -241,7 +246,7 @@ def _nodes_possibly_on_host(poll: Poll, machine: Machine, heartbeats: Heartbeats
     """
     if machine.uid in damaged_uids(poll):  # it is older than the run
         return set(heartbeats.beats)
-    clock_jumped_at = poll.run_state.last_clock_jump_at
+    clock_jumped_at = poll.run_state.clock.last_clock_jump_at
     if clock_jumped_at is not None and clock_jumped_at > poll.run_state.started_at:
         return set(heartbeats.beats)  # the clock has been stepped, so the Machine may look newer than it is
     created = machine.created_at - poll.snapshot.server_clock_offset
@@ -259,7 +264,7 @@ def is_recovery_confirmed(poll: Poll, machine: Machine) -> bool:
     heartbeats = poll.snapshot.heartbeats
     if heartbeats is None:
         # A run that has lost its connection cannot confirm the recovery.
-        return not poll.run_state.was_cluster_connected
+        return not poll.run_state.nodes.was_cluster_connected
     if heartbeats.error or heartbeats.is_outdated(poll.now):
         return False
     return heartbeats.status_of(machine.node_name) is HeartbeatStatus.FRESH

@@ -163,7 +163,7 @@ def build_departure(poll: Poll, name: str) -> Departure:
 def _before_machine_results(poll: Poll, name: str) -> dict[str, str]:
     """Return the outputs of the Machine's successful `beforeMachine` hooks, by hook name."""
     run = find_before_machine_run(poll, name)
-    preparation = poll.run_state.preparations.get(name)
+    preparation = poll.run_state.hooks.preparations.get(name)
     if run is None and preparation:  # an operator's override can let the machine go after its round has ended
         run = find_hook_run_in_round(poll, preparation.round_number, Phase.BEFORE_MACHINE)
     if not has_succeeded_for(run, name):

@@ -39,7 +39,7 @@ def before_hook_waits(poll: Poll, pool_key: str, machine: Machine) -> Iterator[W
     If a machine is held for long after its hooks, their effect may have worn off, so the run repeats them. Once the
     repeats are used up, the wait asks an operator to decide.
     """
-    preparation = poll.run_state.preparations.get(machine.name)
+    preparation = poll.run_state.hooks.preparations.get(machine.name)
     if preparation and preparation.needs_operator:
         text = f"if the hooks' work still stands, let {machine.name} go"
         override = commands.override_remedy(poll, machine, text)
@@ -69,7 +69,7 @@ def find_missing_hooks(poll: Poll, pool_key: str, machine_name: str) -> dict[Pha
 
 def _is_prepared(poll: Poll, machine_name: str, hook_names: Iterable[str]) -> bool:
     """Return whether these `beforeMachine` hooks have succeeded for the machine, and need not be repeated."""
-    preparation = poll.run_state.preparations.get(machine_name)
+    preparation = poll.run_state.hooks.preparations.get(machine_name)
     if preparation and preparation.is_stale:
         return False
     return has_succeeded_for(find_before_machine_run(poll, machine_name), machine_name, hook_names)
@@ -177,7 +177,7 @@ def has_machine_hooks(poll: Poll, pool_key: str) -> bool:
 
 def find_open_round(poll: Poll, machine_name: str) -> Round | None:
     """Return the machine's unfinished round, or None."""
-    for candidate in poll.run_state.rounds:
+    for candidate in poll.run_state.hooks.rounds:
         if candidate.machine_name == machine_name and not candidate.is_finished:
             return candidate
     return None
@@ -245,14 +245,14 @@ def with_suspected_hooks(poll: Poll, wait: Wait, machines: Iterable[Machine] = (
     key = blame_key(wait)
     suspected_hooks = ""
     if key:
-        suspected_hooks = poll.run_state.suspected_hooks_by_wait.get(key, _describe_recent_hooks(poll, machines))
+        suspected_hooks = poll.run_state.hooks.suspected_hooks_by_wait.get(key, _describe_recent_hooks(poll, machines))
 
     details = [text for text in (describe_suspected_hooks(suspected_hooks), wait.detail) if text]
     return replace(wait, detail="; ".join(details))
 
 
 def blame_key(wait: Wait) -> str:
-    """Return the key of this wait in `RunState.suspected_hooks_by_wait`, or "" if no hook can be its cause."""
+    """Return the key of this wait in `HookState.suspected_hooks_by_wait`, or "" if no hook can be its cause."""
     if wait.rule == "check":
         # A failing check's wait has the key "CHECK OCCASION". Use only the check, so the key is the same for every
         # removal that the check delays.
@@ -264,7 +264,7 @@ def blame_key(wait: Wait) -> str:
 def _describe_recent_hooks(poll: Poll, machines: Iterable[Machine]) -> str:
     """Describe the before hooks that are running or have just ended for one of the machines. Empty if none are."""
     for machine in machines:
-        preparation = poll.run_state.preparations.get(machine.name)
+        preparation = poll.run_state.hooks.preparations.get(machine.name)
         if preparation and preparation.is_recent(poll.snapshot.server_time):
             return preparation.hooks_description
     return ""

@@ -89,7 +89,9 @@ def has_its_first_spec(poll: Poll, pool: Pool) -> bool:
 def has_fault(poll: Poll, baseline: ClusterBaseline) -> bool:
     """Return whether a workload is owed, or a successor fails its comparison and is not just starting."""
     starting = [record for record in tracked_records(poll).replacements if is_starting(poll, record)]
-    if baseline.owed_names or poll.run_state.broken_workloads.keys() - {record.successor_name for record in starting}:
+    if baseline.owed_names or poll.run_state.waiting.broken_workloads.keys() - {
+        record.successor_name for record in starting
+    }:
         return True
     excused = [record.workload_baseline for record in starting]
     readings = poll.snapshot.workload_readings.comparisons.items()

@@ -7,7 +7,7 @@ from guards.core.rounds import Round
 
 def rounds_in_hook_stage(poll: Poll) -> list[Round]:
     """Return the unfinished rounds that are at a stage with hooks."""
-    return [round_ for round_ in poll.run_state.rounds if round_.stage.runs_hooks and not round_.is_finished]
+    return [round_ for round_ in poll.run_state.hooks.rounds if round_.stage.runs_hooks and not round_.is_finished]
 
 
 def is_in_hook_stage(poll: Poll) -> bool:

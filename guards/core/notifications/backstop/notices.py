@@ -329,7 +329,7 @@ def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result
         if is_cluster_unreachable(poll.snapshot):
             causes.append(UNREACHABLE_CAUSE)
     causes += _refusal_causes(_predict_next_run(poll, lease_state))
-    causes += [workloads_cause(name) for name, wait in poll.run_state.broken_workloads.items() if wait.urgent]
+    causes += [workloads_cause(name) for name, wait in poll.run_state.waiting.broken_workloads.items() if wait.urgent]
     topic = stop_topic(poll.snapshot) if result and result.is_stop else ENDED_TOPIC
     return BackstopNotice(topic, (), causes=tuple(causes))
 

@@ -52,7 +52,7 @@ def _machine_state(machine: Machine, poll: Poll) -> MachineState:
         return MachineState.DELETING
     if counts_as_ready(machine, poll):
         return MachineState.READY
-    if is_new_in_run(machine, poll) and not poll.run_state.milestones[machine.uid].was_ready:
+    if is_new_in_run(machine, poll) and not poll.run_state.progress.milestones[machine.uid].was_ready:
         return MachineState.STARTING
     if is_explained_by_outage(machine, poll.run_state):
         return MachineState.UNSEEN

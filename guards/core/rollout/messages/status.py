@@ -172,6 +172,6 @@ def describe_final_wait(poll: Poll, scope: Scope) -> str:
         return f"{scope}: done, waiting for {join_truncated(distinct_rules)}"
     if records := replacements_to_await(poll, scope):
         return f"{scope}: done, waiting for {join_truncated(map(str, records))}"
-    if poll.run_state.in_place_update_scopes.intersection(poll.scopes_up_to(scope)):
+    if poll.run_state.updates.in_place_update_scopes.intersection(poll.scopes_up_to(scope)):
         return f"{scope}: updated in place, must stay stable for {format_duration(UPDATE_SETTLE_TIME)}"
     return f"{scope}: done, must stay stable for {format_duration(ROLLOUT_COMPLETE.min_duration)}"

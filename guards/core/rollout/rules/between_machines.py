@@ -43,13 +43,13 @@ def completed_stop_finding(poll: Poll) -> Finding | None:
 
     records = replacements_to_finish(poll)
     queued_runs = poll.run_state.workflow.queued_runs
-    details = describe_unused_preparations(poll.run_state.preparations)
+    details = describe_unused_preparations(poll.run_state.hooks.preparations)
     if records:
         if not (queued_runs or _outdated_successors(poll)) or not all(only_waits(poll, each) for each in records):
             return None
         next_run = queued_runs[0].name if queued_runs else "the next run"
         gist = f"the run was stopped, and leaves {join_truncated(map(str, records))} to {next_run}"
-        details += describe_broken_workloads(records, poll.run_state.broken_workloads)
+        details += describe_broken_workloads(records, poll.run_state.waiting.broken_workloads)
     elif poll.parameters.kind is RunKind.REPLACE:
         return None
     elif unfinished_pools := [pool.name for pool in poll.pools if predict_removals(poll, pool)]:
@@ -121,7 +121,7 @@ def only_waits(poll: Poll, record: Replacement) -> bool:
     """Return whether the old machine is gone, and the replacement needs no reboot, storage step or hook of this run."""
     if record.gone_at is None:
         return False
-    if any(_needs_reboot(poll, record, host) for host in poll.run_state.freed_hosts.values()):
+    if any(_needs_reboot(poll, record, host) for host in poll.run_state.hosts.freed_hosts.values()):
         return False
     if not record.departures_awaiting_hooks:
         return True

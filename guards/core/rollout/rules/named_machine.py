@@ -34,7 +34,9 @@ def unreplaced_finding(poll: Poll) -> Finding | None:
         return None
     if cause.rule == "go-ahead":
         cause = _with_failing_checks(poll, cause)
-    return replace(cause, text="; ".join((cause.text, *describe_unused_preparations(poll.run_state.preparations))))
+    return replace(
+        cause, text="; ".join((cause.text, *describe_unused_preparations(poll.run_state.hooks.preparations)))
+    )
 
 
 def _with_failing_checks(poll: Poll, cause: Finding) -> Finding:

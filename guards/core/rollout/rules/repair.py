@@ -73,7 +73,7 @@ def _run_kind(poll: Poll) -> str:
 
 def _has_failed(poll: Poll, machine: Machine) -> bool:
     """Return whether a machine that may hold data is down, and is not merely starting."""
-    milestone = poll.run_state.milestones.get(machine.uid)
+    milestone = poll.run_state.progress.milestones.get(machine.uid)
     was_ready = milestone is not None and milestone.was_ready
     is_starting = not was_ready and may_be_starting(machine, poll)
     if is_starting or is_ready(machine) or _is_left_to_its_health_check(poll, machine):
@@ -120,7 +120,7 @@ def operator_needed_finding(poll: Poll) -> Finding | None:
     if poll.parameters.serves_health_check and not plan(poll) and not has_running_hooks(poll):
         for finding in kept_machine_findings(poll):
             return finding
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         if wait.rule == "deadlock":  # the step has already been found idle with work left
             return _with_repair_remedies(poll, Finding(wait.rule, wait.reason))
 

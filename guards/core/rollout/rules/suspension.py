@@ -49,13 +49,13 @@ def find_suspending_wait(poll: Poll, step_scope: Scope) -> Wait | None:
 
     if _lasts_until_resumed(waits[0]):
         return waits[0]  # only a suspended run can be resumed, so `MAX_SUSPENSIONS` does not apply
-    if poll.run_state.suspension_count >= MAX_SUSPENSIONS:
+    if poll.run_state.suspension.suspension_count >= MAX_SUSPENSIONS:
         return None
     if any(_lasts_until_resumed(wait) for wait in waits):
         # An approval is queued behind other waits. Keep polling to request it promptly, unless the slot must be freed.
         return slot_releasing_wait(poll, step_scope)
 
-    is_recently_blocked = poll.run_state.held_since is not None and held_duration(poll) < WAIT_OVERDUE_AFTER
+    is_recently_blocked = poll.run_state.waiting.held_since is not None and held_duration(poll) < WAIT_OVERDUE_AFTER
     if is_recently_blocked and any(is_check_wait(wait) for wait in waits):
         return None  # only a running pod can see whether the check recovers or needs an operator
     return _find_long_timed_wait(poll, waits) or slot_releasing_wait(poll, step_scope)
@@ -88,7 +88,7 @@ def _may_suspend(poll: Poll, step_scope: Scope) -> bool:
 
 def _find_long_timed_wait(poll: Poll, waits: tuple[Wait, ...]) -> Wait | None:
     """Return the first wait that has a known end, and is long enough to be worth a suspension."""
-    if any(round_.replacement_name and not round_.is_finished for round_ in poll.run_state.rounds):
+    if any(round_.replacement_name and not round_.is_finished for round_ in poll.run_state.hooks.rounds):
         return None  # a replacement is unfinished, and its soak time or checks come first
     earliest_end = poll.snapshot.server_time + MIN_SUSPENSION
     for wait in waits:

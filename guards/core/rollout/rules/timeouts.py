@@ -4,7 +4,7 @@ There are two limits: `argo.deadline` for the whole run, and the step's timeout 
 Deliberate waits, such as a soak time or an approval, count towards neither.
 
 The deadline is tested first. The step's timeout is put off while a controller that is backing off may still use its
-permit, and while the step is in a deliberate wait, which `run_state.waiting_since` marks.
+permit, and while the step is in a deliberate wait, which `run_state.waiting.waiting_since` marks.
 """
 
 from dataclasses import replace
@@ -47,7 +47,7 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
         return (Finding(rule="", text=text, remedies=(rerun,), gist=gist),)
 
     progress, limit = progress_and_timeout(poll, scope)
-    if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting_since:
+    if poll.now - progress.at < limit or controller_may_retry(poll) or poll.run_state.waiting.waiting_since:
         return ()
     # If the API server's clock was set back, a machine's Ready timestamp lies in the future. The rollout then only
     # seems stalled until the clock has caught up.

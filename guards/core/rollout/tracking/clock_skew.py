@@ -34,25 +34,27 @@ _MAX_STORED_BOOTS = 8  # the hosts whose boot time is remembered
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
     run_state = poll.run_state
-    is_first_poll = run_state.server_clock_offset is None
+    is_first_poll = run_state.clock.server_clock_offset is None
     jump = _measure_jump(poll)
 
     if abs(jump) > _MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if is_first_poll:
         return _initialize_clock(poll)
-    if run_state.clock_unstable_since is None:
+    if run_state.clock.clock_unstable_since is None:
         return run_state
 
-    stable_polls = extend_streak(run_state.stable_clock_streak, poll.now)
+    stable_polls = extend_streak(run_state.clock.stable_clock_streak, poll.now)
     if stable_polls.has_lasted(poll.now, _STABLE_CLOCK_POLLS, _STABLE_CLOCK_PERIOD):
-        return replace(run_state, stable_clock_streak=stable_polls, clock_unstable_since=None)
-    return replace(run_state, stable_clock_streak=stable_polls)
+        return replace(
+            run_state, clock=replace(run_state.clock, stable_clock_streak=stable_polls, clock_unstable_since=None)
+        )
+    return replace(run_state, clock=replace(run_state.clock, stable_clock_streak=stable_polls))
 
 
 def _measure_jump(poll: Poll) -> timedelta:
     """Return how far the API server's clock has moved from its recorded offset."""
-    recorded_offset = poll.run_state.server_clock_offset
+    recorded_offset = poll.run_state.clock.server_clock_offset
     if recorded_offset is None:  # this pod's first poll
         return _jump_since_earlier_pod(poll)
     return poll.snapshot.server_clock_offset - recorded_offset
@@ -69,7 +71,7 @@ def _with_this_boot(poll: Poll, earlier_boots: Mapping[str, datetime]) -> dict[s
 
 def _jump_since_earlier_pod(poll: Poll) -> timedelta:
     """Return how far the clock has jumped since a pod last ran on this host. Zero if none has."""
-    recorded = poll.run_state.clock_record.boot_times_by_id
+    recorded = poll.run_state.clock.clock_record.boot_times_by_id
     boot = poll.snapshot.host_boot
     if boot is None or boot.id not in recorded:
         return timedelta(0)
@@ -83,40 +85,46 @@ def _record_jump(poll: Poll, jump: timedelta) -> RunState:
     snapshot = poll.snapshot
 
     earlier_set_back = timedelta(0)
-    if run_state.clock_unstable_since:
+    if run_state.clock.clock_unstable_since:
         # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
-        earlier_set_back = run_state.clock_record.set_back_duration
+        earlier_set_back = run_state.clock.clock_record.set_back_duration
     set_back = max(earlier_set_back - jump, timedelta(0))
     boots = _with_this_boot(poll, earlier_boots={})  # the jump has invalidated the earlier times
     clock = ClockRecord(boot_times_by_id=boots, jumped_at=snapshot.server_time, set_back_duration=set_back)
-    since = run_state.clock_unstable_since or poll.now
+    since = run_state.clock.clock_unstable_since or poll.now
     return replace(
         run_state,
-        server_clock_offset=snapshot.server_clock_offset,
-        last_clock_jump_at=poll.now,
-        clock_unstable_since=since,
-        stable_clock_streak=None,
-        clock_record=clock,
+        clock=replace(
+            run_state.clock,
+            server_clock_offset=snapshot.server_clock_offset,
+            last_clock_jump_at=poll.now,
+            clock_unstable_since=since,
+            stable_clock_streak=None,
+            clock_record=clock,
+        ),
     )
 
 
 def _initialize_clock(poll: Poll) -> RunState:
     """Record the clock's offset at a pod's first poll."""
     run_state = poll.run_state
-    boots = _with_this_boot(poll, run_state.clock_record.boot_times_by_id)
-    clock = replace(run_state.clock_record, boot_times_by_id=boots)
+    boots = _with_this_boot(poll, run_state.clock.clock_record.boot_times_by_id)
+    clock = replace(run_state.clock.clock_record, boot_times_by_id=boots)
     return replace(
         run_state,
-        server_clock_offset=poll.snapshot.server_clock_offset,
-        last_clock_jump_at=_last_jump_on_pod_clock(poll),
-        clock_record=clock,
+        clock=replace(
+            run_state.clock,
+            server_clock_offset=poll.snapshot.server_clock_offset,
+            last_clock_jump_at=_last_jump_on_pod_clock(poll),
+            clock_record=clock,
+        ),
     )
 
 
 def _last_jump_on_pod_clock(poll: Poll) -> datetime | None:
     """Return the time from which ages count in a new pod: no earlier than a jump that a previous pod saw."""
-    last_jump_at = poll.run_state.last_clock_jump_at
-    jumped_at = poll.run_state.clock_record.jumped_at
+    last_jump_at = poll.run_state.clock.last_clock_jump_at
+    jumped_at = poll.run_state.clock.clock_record.jumped_at
     if jumped_at is None:
         return last_jump_at
     jump_on_pod_clock = min(jumped_at - poll.snapshot.server_clock_offset, poll.now)
@@ -141,7 +149,7 @@ def is_clock_catching_up(poll: Poll, within: timedelta) -> bool:
     the clock has caught up. The result is True if all machines are Ready, and such a timestamp is still ahead or was
     reached less than `within` ago.
     """
-    clock = poll.run_state.clock_record
+    clock = poll.run_state.clock.clock_record
     if clock.jumped_at is None or not all(map(is_ready, poll.snapshot.machines)):
         return False
 
@@ -151,5 +159,5 @@ def is_clock_catching_up(poll: Poll, within: timedelta) -> bool:
 
 
 def is_clock_unstable_too_long(poll: Poll) -> bool:
-    since = poll.run_state.clock_unstable_since
+    since = poll.run_state.clock.clock_unstable_since
     return since is not None and poll.now - since >= MAX_JUMPING_TIME

@@ -133,7 +133,7 @@ def done_since(poll: Poll, scope: Scope) -> datetime | None:
         return None
 
     # A machine may still reboot after an in-place update, so that needs a longer period than the default.
-    min_duration = UPDATE_SETTLE_TIME if scope in poll.run_state.in_place_update_scopes else None
+    min_duration = UPDATE_SETTLE_TIME if scope in poll.run_state.updates.in_place_update_scopes else None
     return ROLLOUT_COMPLETE.confirmed_since(poll, scope, min_duration)
 
 

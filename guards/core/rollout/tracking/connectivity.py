@@ -55,8 +55,10 @@ def counts_as_ready(machine: Machine, poll: Poll) -> bool:
         return machine.ready_status is Ready.TRUE
 
     run_state = poll.run_state
-    was_ready = run_state.last_known_ready_by_uid.get(machine.uid, _is_ready_without_observation(machine, run_state))
-    stale_since = run_state.stale_since.get(machine.uid, poll.now)
+    was_ready = run_state.connectivity.last_known_ready_by_uid.get(
+        machine.uid, _is_ready_without_observation(machine, run_state)
+    )
+    stale_since = run_state.connectivity.stale_since.get(machine.uid, poll.now)
     return was_ready and poll.now - stale_since <= STALE_LIMIT
 
 
@@ -79,7 +81,9 @@ def _is_ready_without_observation(machine: Machine, run_state: RunState) -> bool
     It counts as Ready if its stale status is Ready, or if the run's earlier pod last saw it available. The earlier
     pod's observation is not used while the workload cluster is unreachable, which `is_explained_by_outage` handles.
     """
-    can_use_history = run_state.outage_since is None and run_state.last_reachable_at is not None
+    can_use_history = (
+        run_state.connectivity.outage_since is None and run_state.connectivity.last_reachable_at is not None
+    )
     was_available = can_use_history and _was_last_seen_available(machine, run_state)
     return machine.ready_status is Ready.TRUE or was_available
 
@@ -106,7 +110,7 @@ def is_explained_by_outage(machine: Machine, run_state: RunState) -> bool:
     The only effect is that the machine does not count against the unavailability budget. The result is False once the
     machine reports a current status, and for a machine created after the cluster was last seen reachable.
     """
-    if run_state.outage_since is None or not is_available_once_ready(machine):
+    if run_state.connectivity.outage_since is None or not is_available_once_ready(machine):
         return False
     if _was_handed_over(machine, run_state):
         return True
@@ -125,12 +129,15 @@ def _was_last_seen_available(machine: Machine, run_state: RunState) -> bool:
     If the run started during an outage, the machine is assumed to have been available, and the run waits for
     connectivity.
     """
-    if machine.uid in run_state.last_known_ready_by_uid:
-        return run_state.last_known_ready_by_uid[machine.uid]
-    if run_state.last_reachable_at is None:
+    if machine.uid in run_state.connectivity.last_known_ready_by_uid:
+        return run_state.connectivity.last_known_ready_by_uid[machine.uid]
+    if run_state.connectivity.last_reachable_at is None:
         # A run that has lost an earlier pod's state cannot assume that the machine was available.
         return not run_state.has_lost_state
-    return machine.created_at <= run_state.last_reachable_at and machine.uid not in run_state.unavailable_uids
+    return (
+        machine.created_at <= run_state.connectivity.last_reachable_at
+        and machine.uid not in run_state.connectivity.unavailable_uids
+    )
 
 
 def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
@@ -139,13 +146,13 @@ def _was_handed_over(machine: Machine, run_state: RunState) -> bool:
     A provider may delete the next old machine just before the new one is reported Ready (see `handover`). If that
     deletion interrupts the workload API, Cluster API cannot update the new machine's status until the outage ends.
     """
-    if run_state.handover is None or run_state.handover.starting_uid != machine.uid:
+    if run_state.handovers.handover is None or run_state.handovers.handover.starting_uid != machine.uid:
         return False
-    if run_state.handover.is_inferred:  # the outage hid the handover, so the run has only assumed it
-        return is_state_unknown(machine) or machine.uid not in run_state.ever_ready_uids
+    if run_state.handovers.handover.is_inferred:  # the outage hid the handover, so the run has only assumed it
+        return is_state_unknown(machine) or machine.uid not in run_state.handovers.ever_ready_uids
 
     reported_at = machine.ready_since
-    reachable_at = run_state.last_reachable_at
+    reachable_at = run_state.connectivity.last_reachable_at
     status_predates_outage = reported_at is not None and reachable_at is not None and reported_at <= reachable_at
     return is_state_unknown(machine) or status_predates_outage
 
@@ -156,10 +163,13 @@ def _was_starting_before_outage(machine: Machine, run_state: RunState) -> bool:
     The machine may be Ready by now although its status does not show it, and Cluster API may already be replacing
     another. Its milestone is the furthest stage of its life that the run has seen.
     """
-    milestone = run_state.milestones.get(machine.uid)
+    milestone = run_state.progress.milestones.get(machine.uid)
     is_starting = not machine.outdated_reasons and milestone is not None and not milestone.was_ready
-    existed_before = run_state.last_reachable_at is not None and machine.created_at <= run_state.last_reachable_at
-    is_reachable_again = run_state.reachable_streak is not None
+    existed_before = (
+        run_state.connectivity.last_reachable_at is not None
+        and machine.created_at <= run_state.connectivity.last_reachable_at
+    )
+    is_reachable_again = run_state.connectivity.reachable_streak is not None
     return is_reachable_again and existed_before and is_starting
 
 
@@ -168,8 +178,8 @@ def note_stale_machines(poll: Poll) -> RunState:
     stale_since = {}
     for machine in find_unavailable_machines(poll.snapshot):
         if machine.is_status_stale:
-            stale_since[machine.uid] = poll.run_state.stale_since.get(machine.uid, poll.now)
-    return replace(poll.run_state, stale_since=stale_since)
+            stale_since[machine.uid] = poll.run_state.connectivity.stale_since.get(machine.uid, poll.now)
+    return replace(poll.run_state, connectivity=replace(poll.run_state.connectivity, stale_since=stale_since))
 
 
 def note_outage(poll: Poll) -> RunState:
@@ -177,14 +187,21 @@ def note_outage(poll: Poll) -> RunState:
     run_state = poll.run_state
     now = poll.now
     if is_cluster_unreachable(poll.snapshot):
-        return replace(run_state, outage_since=run_state.outage_since or now, reachable_streak=None)
-    if run_state.outage_since is None:
+        return replace(
+            run_state,
+            connectivity=replace(
+                run_state.connectivity, outage_since=run_state.connectivity.outage_since or now, reachable_streak=None
+            ),
+        )
+    if run_state.connectivity.outage_since is None:
         return run_state
 
-    reachable_polls = extend_streak(run_state.reachable_streak, now)
+    reachable_polls = extend_streak(run_state.connectivity.reachable_streak, now)
     if now - reachable_polls.since >= RECOVERY_PERIOD:
-        return replace(run_state, outage_since=None, reachable_streak=reachable_polls)
-    return replace(run_state, reachable_streak=reachable_polls)
+        return replace(
+            run_state, connectivity=replace(run_state.connectivity, outage_since=None, reachable_streak=reachable_polls)
+        )
+    return replace(run_state, connectivity=replace(run_state.connectivity, reachable_streak=reachable_polls))
 
 
 def note_last_known_state(poll: Poll) -> RunState:
@@ -200,9 +217,16 @@ def note_last_known_state(poll: Poll) -> RunState:
         if machine.scope in watched_scopes and not _is_or_was_available(machine, poll):
             down_uids.add(machine.uid)
 
-    if run_state.outage_since is None:
-        run_state = replace(run_state, last_reachable_at=poll.snapshot.server_time)
-    return replace(run_state, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids))
+    if run_state.connectivity.outage_since is None:
+        run_state = replace(
+            run_state, connectivity=replace(run_state.connectivity, last_reachable_at=poll.snapshot.server_time)
+        )
+    return replace(
+        run_state,
+        connectivity=replace(
+            run_state.connectivity, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids)
+        ),
+    )
 
 
 def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:
@@ -215,10 +239,10 @@ def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[t
     for machine in machines:
         if not is_state_unknown(machine):
             yield machine.uid, is_ready(machine)
-        elif run_state.outage_since is None:
+        elif run_state.connectivity.outage_since is None:
             yield machine.uid, counts_as_ready(machine, poll)
-        elif machine.uid in run_state.last_known_ready_by_uid:
-            yield machine.uid, run_state.last_known_ready_by_uid[machine.uid]
+        elif machine.uid in run_state.connectivity.last_known_ready_by_uid:
+            yield machine.uid, run_state.connectivity.last_known_ready_by_uid[machine.uid]
         elif _may_have_come_up_between_pods(machine, poll):
             yield machine.uid, True
 
@@ -229,10 +253,10 @@ def _may_have_come_up_between_pods(machine: Machine, poll: Poll) -> bool:
     This can be true only at the first poll after a step's pod starts.
     """
     run_state = poll.run_state
-    milestone = poll.run_state.milestones.get(machine.uid)
+    milestone = poll.run_state.progress.milestones.get(machine.uid)
     was_ready = milestone is not None and milestone.was_ready
     starting = bool(machine.node_name) and is_recently_created(machine, poll) and not was_ready
-    is_first_poll = run_state.last_polled_at is None
+    is_first_poll = run_state.polls.last_polled_at is None
     return starting and is_first_poll and not run_state.has_lost_state
 
 
@@ -240,6 +264,6 @@ def _is_or_was_available(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine is available, or was last known to be if its state is hidden."""
     if not is_state_unknown(machine):
         return is_available(machine)
-    if poll.run_state.outage_since is None:
+    if poll.run_state.connectivity.outage_since is None:
         return counts_as_available(machine, poll)
     return _was_last_seen_available(machine, poll.run_state)

@@ -27,14 +27,14 @@ class SustainedCondition:
 
         `min_duration` overrides how long it must last.
         """
-        streak = poll.run_state.condition_streaks.get((self.name, group))
+        streak = poll.run_state.polls.condition_streaks.get((self.name, group))
         if streak and streak.has_lasted(poll.now, self.min_polls, min_duration or self.min_duration):
             return streak.since
         return None
 
     def is_being_confirmed(self, poll: Poll, scope: Scope) -> bool:
         """Return whether this condition is true now, but has not lasted long enough to count."""
-        for name, group in poll.run_state.condition_streaks:
+        for name, group in poll.run_state.polls.condition_streaks:
             is_relevant = name == self.name and (self.polls_faster_in_every_step or group == scope)
             if is_relevant and self.confirmed_since(poll, group) is None:
                 return True

@@ -31,15 +31,20 @@ def note_handover(poll: Poll) -> RunState:
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         return poll.run_state
 
-    run_state = replace(poll.run_state, ever_ready_uids=_members_seen_ready(poll), handover=_ongoing_handover(poll))
+    run_state = replace(
+        poll.run_state,
+        handovers=replace(
+            poll.run_state.handovers, ever_ready_uids=_members_seen_ready(poll), handover=_ongoing_handover(poll)
+        ),
+    )
     handover = _detect_handover(replace(poll, run_state=run_state))
-    return replace(run_state, handover=handover) if handover else run_state
+    return replace(run_state, handovers=replace(run_state.handovers, handover=handover)) if handover else run_state
 
 
 def tolerated_starting_machine(poll: Poll) -> Machine | None:
     """Return the starting machine of a handover, or None if there is none or the budget no longer tolerates it."""
     pair = _find_deleting_and_down(poll)
-    handover = poll.run_state.handover
+    handover = poll.run_state.handovers.handover
     if pair is None or handover is None:
         return None
     deleting, starting = pair
@@ -58,14 +63,14 @@ def handover_time_left(handover: Handover, poll: Poll) -> timedelta:
 
 def _members_seen_ready(poll: Poll) -> frozenset[str]:
     members = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    ever_ready_uids = poll.run_state.ever_ready_uids
+    ever_ready_uids = poll.run_state.handovers.ever_ready_uids
     return frozenset(member.uid for member in members if is_ready(member) or member.uid in ever_ready_uids)
 
 
 def _ongoing_handover(poll: Poll) -> Handover | None:
     """Return the recorded handover while its deleted machine exists, or an outage hides whether it has ended."""
-    handover = poll.run_state.handover
-    if handover is None or poll.run_state.outage_since is not None:
+    handover = poll.run_state.handovers.handover
+    if handover is None or poll.run_state.connectivity.outage_since is not None:
         return handover
     members = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
     if any(member.uid == handover.deleting_uid for member in members):
@@ -89,7 +94,7 @@ def _observe_handover(poll: Poll) -> Handover | None:
     if not _qualifies_for_handover(starting, poll):
         return None
 
-    known_handover = poll.run_state.handover
+    known_handover = poll.run_state.handovers.handover
     if known_handover is not None and known_handover.deleting_uid == deleting.uid:
         return replace(known_handover, starting_uid=starting.uid)  # the same deletion keeps its start time
     return Handover(deleting_uid=deleting.uid, starting_uid=starting.uid, started_at=_deletion_start(deleting, poll))
@@ -102,7 +107,7 @@ def _infer_handover(poll: Poll) -> Handover | None:
     Return None without such evidence.
     """
     machines = poll.snapshot.machines_in_scope(Scope.CONTROL_PLANE)
-    known_handover = poll.run_state.handover
+    known_handover = poll.run_state.handovers.handover
     starting_machines = []
     for machine in exclude_deleting(machines):
         if _is_new(machine, poll) and _is_starting_member(machine, poll.run_state):
@@ -172,7 +177,7 @@ def _is_starting_member(machine: Machine, run_state: RunState) -> bool:
         return False  # an in-place update is not a first start
     if machine.orphan_reason:
         return False  # it belongs to no pool
-    return bool(machine.node_name) and machine.uid not in run_state.ever_ready_uids
+    return bool(machine.node_name) and machine.uid not in run_state.handovers.ever_ready_uids
 
 
 def _deletion_start(machine: Machine, poll: Poll) -> datetime:

@@ -13,19 +13,19 @@ from guards.core.run_state import RunState
 def note_initially_down(poll: Poll) -> RunState:
     """Record which machines were already down when the run could first reach the workload cluster."""
     # `last_reachable_at` is None until a poll has reached the workload cluster.
-    if poll.run_state.last_reachable_at is not None or is_cluster_unreachable(poll.snapshot):
+    if poll.run_state.connectivity.last_reachable_at is not None or is_cluster_unreachable(poll.snapshot):
         return poll.run_state
 
     down_uids = set()
     for machine in exclude_deleting(poll.snapshot.machines):
         if not is_ready(machine) and not may_be_starting(machine, poll):
             down_uids.add(machine.uid)
-    return replace(poll.run_state, initially_down_uids=frozenset(down_uids))
+    return replace(poll.run_state, failures=replace(poll.run_state.failures, initially_down_uids=frozenset(down_uids)))
 
 
 def note_down_since(poll: Poll) -> RunState:
     """Record since when each machine has not been Ready. One whose state is unknown keeps its previous time."""
-    previous_down_since = poll.run_state.down_since
+    previous_down_since = poll.run_state.failures.down_since
     down_since = {}
     unknown_down_since = {}
     for machine in find_unavailable_machines(poll.snapshot):
@@ -36,9 +36,12 @@ def note_down_since(poll: Poll) -> RunState:
             down_since[machine.uid] = previous_down_since.get(machine.uid, poll.now)
 
     # Whether a machine answers the Talos API matters only while it is down.
-    talos_outages = poll.run_state.talos_unreachable_since
+    talos_outages = poll.run_state.failures.talos_unreachable_since
     return replace(
         poll.run_state,
-        down_since=down_since | unknown_down_since,
-        talos_unreachable_since={uid: since for uid, since in talos_outages.items() if uid in down_since},
+        failures=replace(
+            poll.run_state.failures,
+            down_since=down_since | unknown_down_since,
+            talos_unreachable_since={uid: since for uid, since in talos_outages.items() if uid in down_since},
+        ),
     )

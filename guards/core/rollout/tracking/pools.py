@@ -141,4 +141,4 @@ def _accept_spec_changes(poll: Poll, pool: Pool, pool_pin: PinnedPool) -> Pinned
 
 
 def _was_ready(machine: Machine, poll: Poll) -> bool:
-    return poll.run_state.milestones[machine.uid].was_ready
+    return poll.run_state.progress.milestones[machine.uid].was_ready

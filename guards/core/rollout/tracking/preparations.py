@@ -39,12 +39,12 @@ _EXCUSED_PERIOD = timedelta(minutes=2)
 If the next poll comes later, as after a pod restart, the rest of the gap counts as a hold.
 """
 
-_CHECK_KEY_PREFIX = "check "  # of a health check's key in `RunState.suspected_hooks_by_wait`
+_CHECK_KEY_PREFIX = "check "  # of a health check's key in `HookState.suspected_hooks_by_wait`
 
 
 def with_preparations(poll: Poll) -> Poll:
     """Return the poll with the preparations and the suspected hooks updated. Update the rounds first."""
-    latest = dict(poll.run_state.preparations)
+    latest = dict(poll.run_state.hooks.preparations)
     latest.update(_new_preparations(poll))
     preparations = {}
     for machine_name, preparation in latest.items():
@@ -52,16 +52,18 @@ def with_preparations(poll: Poll) -> Poll:
             preparations[machine_name] = _update_hold(poll, machine_name, preparation)
 
     suspected_hooks = _find_suspected_hooks(poll, preparations)
-    return poll.with_run_state(preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
+    return poll.with_run_state(
+        hooks=replace(poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
+    )
 
 
 def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
     """Yield the machine's name and a new preparation for each round that has just called its before hooks."""
     now = poll.snapshot.server_time
-    for round_ in poll.run_state.rounds:
+    for round_ in poll.run_state.hooks.rounds:
         if round_.stage is not Stage.PREPARE or round_.is_finished:
             continue
-        previous = poll.run_state.preparations.get(round_.machine_name)
+        previous = poll.run_state.hooks.preparations.get(round_.machine_name)
         if previous and previous.round_number == round_.number:
             continue
 
@@ -138,19 +140,24 @@ def note_preparation_delays(poll: Poll) -> RunState:
     now = poll.snapshot.server_time
     permits = outstanding_permits(poll.snapshot)
     excused_until = [permit.granted_at + _EXCUSED_PERIOD for permit in permits if permit.granted_at]
-    preparations = dict(poll.run_state.preparations)
-    for machine_name, preparation in poll.run_state.preparations.items():
+    preparations = dict(poll.run_state.hooks.preparations)
+    for machine_name, preparation in poll.run_state.hooks.preparations.items():
         start = max([preparation.hold_measured_since, *excused_until])
         if now > start:
             held_duration = preparation.held_duration + (now - start)
             preparations[machine_name] = replace(preparation, held_duration=held_duration, hold_measured_since=now)
 
-    return replace(poll.run_state, preparations=preparations, suspected_hooks_by_wait=_remaining_suspects(poll))
+    return replace(
+        poll.run_state,
+        hooks=replace(
+            poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=_remaining_suspects(poll)
+        ),
+    )
 
 
 def preparation_poll_interval(poll: Poll) -> timedelta:
     """Return how soon to poll again, so that a hold is measured closely and a person is asked promptly."""
-    for preparation in poll.run_state.preparations.values():
+    for preparation in poll.run_state.hooks.preparations.values():
         if preparation.needs_operator or not preparation.is_stale:
             return _EXCUSED_PERIOD / 2
     return timedelta.max
@@ -205,7 +212,7 @@ def _find_suspected_hooks(poll: Poll, preparations: dict[str, Preparation]) -> d
 
     The blame for a check lasts until the check passes. Any other lasts only while it holds a prepared machine.
     """
-    previous_suspects = poll.run_state.suspected_hooks_by_wait
+    previous_suspects = poll.run_state.hooks.suspected_hooks_by_wait
     suspects = {key: hooks for key, hooks in previous_suspects.items() if key.startswith(_CHECK_KEY_PREFIX)}
 
     for machine_name, preparation in preparations.items():
@@ -223,7 +230,9 @@ def _remaining_suspects(poll: Poll) -> dict[str, str]:
     readings = poll.snapshot.check_readings
     failing_names = {check.name for check, reading in readings.items() if reading.passing_since is None}
     passing_keys = {_CHECK_KEY_PREFIX + check.name for check in readings if check.name not in failing_names}
-    return {key: hooks for key, hooks in poll.run_state.suspected_hooks_by_wait.items() if key not in passing_keys}
+    return {
+        key: hooks for key, hooks in poll.run_state.hooks.suspected_hooks_by_wait.items() if key not in passing_keys
+    }
 
 
 def _find_obstacles(poll: Poll, machine_name: str) -> list[Wait]:

@@ -43,16 +43,18 @@ def note_milestones(poll: Poll) -> RunState:
     run_state = poll.run_state
     milestones = {}
     for machine in poll.snapshot.machines:
-        previous = run_state.milestones.get(machine.uid)
+        previous = run_state.progress.milestones.get(machine.uid)
         milestones[machine.uid] = _furthest_milestone(previous, machine, poll.now)
 
-    progress = dict(run_state.last_progress_by_scope)
+    progress = dict(run_state.progress.last_progress_by_scope)
     for scope in SCOPES:
         if scope not in progress:
             progress[scope] = Progress(run_state.started_at, "the run began")
         elif description := _describe_progress(poll, milestones, scope):
             progress[scope] = Progress(poll.now, description)
-    return replace(run_state, milestones=milestones, last_progress_by_scope=progress)
+    return replace(
+        run_state, progress=replace(run_state.progress, milestones=milestones, last_progress_by_scope=progress)
+    )
 
 
 def _furthest_milestone(before: Milestone | None, machine: Machine, now: datetime) -> Milestone:
@@ -82,7 +84,7 @@ def _describe_progress(poll: Poll, milestones: Mapping[str, Milestone], scope: S
     Replacing the same replica over and over is not progress. Neither is adding a machine to another pool, as an
     autoscaler does. Counting such events would keep a stalled rollout from ever timing out.
     """
-    if milestones == poll.run_state.milestones:
+    if milestones == poll.run_state.progress.milestones:
         return ""
 
     pools = poll.snapshot.pools_in_scope(scope)
@@ -107,7 +109,7 @@ def _uninvolved_pool_names(poll: Poll, pools: Sequence[Pool]) -> set[str]:
 
 def _events_since_last_poll(poll: Poll, milestones: Mapping[str, Milestone]) -> Iterator[tuple[Milestone, str]]:
     """Yield a milestone and its description for each machine that has vanished or reached a later stage."""
-    previous = poll.run_state.milestones
+    previous = poll.run_state.progress.milestones
     for uid, milestone in previous.items():
         if uid not in milestones:  # a deletion, whatever stage the machine was last seen in
             yield replace(milestone, stage=LifecycleStage.DELETING), f"{milestone.machine_name} is gone"
@@ -119,7 +121,7 @@ def _events_since_last_poll(poll: Poll, milestones: Mapping[str, Milestone]) -> 
 def _has_advanced(poll: Poll, before: Milestone | None, after: Milestone) -> bool:
     if before is not None:
         return after.stage > before.stage
-    if poll.run_state.last_polled_at is None:
+    if poll.run_state.polls.last_polled_at is None:
         # This is the pod's first poll. A Ready machine without a saved stage may have been Ready all along.
         return after.stage != LifecycleStage.READY
     return True
@@ -131,12 +133,12 @@ def note_attempts(poll: Poll) -> RunState:
     This must run before `note_milestones`, after which no machine would look new.
     """
     attempts = {pool.uid: _updated_attempts(poll, pool) for pool in poll.snapshot.pools}
-    return replace(poll.run_state, attempts_by_pool=attempts)
+    return replace(poll.run_state, progress=replace(poll.run_state.progress, attempts_by_pool=attempts))
 
 
 def count_lost_machines(poll: Poll, pool: Pool) -> int:
     """Count the machines that were created since the pool's rollout last advanced, and are not still starting."""
-    attempts = poll.run_state.attempts_by_pool.get(pool.uid)
+    attempts = poll.run_state.progress.attempts_by_pool.get(pool.uid)
     if attempts is None:
         return 0
     return max(0, attempts.created_machine_count - _count_starting(poll, pool))
@@ -164,7 +166,7 @@ def _count_backlog(poll: Poll, pool: Pool) -> int:
 
 def _updated_attempts(poll: Poll, pool: Pool) -> ReplacementAttempts:
     """Add the pool's new machines to its count. The count starts over if the spec changes or the backlog shrinks."""
-    previous = poll.run_state.attempts_by_pool.get(pool.uid)
+    previous = poll.run_state.progress.attempts_by_pool.get(pool.uid)
     backlog = _count_backlog(poll, pool)
 
     # `rollout.after` starts a rollout with a new MachineSet and no new generation.
@@ -175,9 +177,11 @@ def _updated_attempts(poll: Poll, pool: Pool) -> ReplacementAttempts:
             revision=revision, smallest_backlog=backlog, created_machine_count=_count_starting(poll, pool)
         )
 
-    new_machines = [machine for machine in _living_machines(poll, pool) if machine.uid not in poll.run_state.milestones]
+    new_machines = [
+        machine for machine in _living_machines(poll, pool) if machine.uid not in poll.run_state.progress.milestones
+    ]
     # The Lease stores no milestones for Ready machines, so at a pod's first poll they only appear to be new.
-    if poll.run_state.last_polled_at is None:
+    if poll.run_state.polls.last_polled_at is None:
         new_machines = [machine for machine in new_machines if machine.ready_status is not Ready.TRUE]
     return replace(previous, created_machine_count=previous.created_machine_count + len(new_machines))
 
@@ -186,7 +190,7 @@ def _count_starting(poll: Poll, pool: Pool) -> int:
     """Count the pool's machines that have never been seen Ready."""
     count = 0
     for machine in _living_machines(poll, pool):
-        milestone = poll.run_state.milestones.get(machine.uid)
+        milestone = poll.run_state.progress.milestones.get(machine.uid)
         was_ready = milestone is not None and milestone.was_ready
         if machine.ready_status is not Ready.TRUE and not was_ready:
             count += 1
@@ -203,11 +207,11 @@ def last_progress_if_stalled(poll: Poll, scope: Scope) -> Progress | None:
     An intentional wait is not a stall. Neither is a controller's back-off before it retries a removal.
     """
     stuck_after = poll.parameters.stuck_after
-    last_progress = poll.run_state.last_progress_by_scope[scope]
+    last_progress = poll.run_state.progress.last_progress_by_scope[scope]
     if poll.now - last_progress.at < stuck_after:
         return None
     # `waiting_since` is set while the step waits only for deliberate delays, such as an approval.
-    if controller_may_retry(poll) or poll.run_state.waiting_since:
+    if controller_may_retry(poll) or poll.run_state.waiting.waiting_since:
         return None
 
     # If one machine has been down for the whole time, the rollout has stalled, whatever happens in the other scope.
@@ -261,7 +265,9 @@ def _extra_time_for_repair(poll: Poll) -> timedelta:
 
 def _settle_time(poll: Poll, pool: Pool) -> timedelta:
     """Return how long a machine of the pool must be Ready before the rollout continues."""
-    if pool.scope in poll.run_state.in_place_update_scopes:  # a machine may still reboot after an in-place update
+    if (
+        pool.scope in poll.run_state.updates.in_place_update_scopes
+    ):  # a machine may still reboot after an in-place update
         return max(pool.min_ready_duration, UPDATE_SETTLE_TIME)
     return pool.min_ready_duration
 
@@ -269,7 +275,7 @@ def _settle_time(poll: Poll, pool: Pool) -> timedelta:
 def _latest_awaited_progress(poll: Poll, scope: Scope) -> Progress:
     """Return the latest progress of `scope`, or of any scope that it waits for."""
     scopes = (scope, *scopes_to_await(poll, scope))
-    events = [poll.run_state.last_progress_by_scope[awaited_scope] for awaited_scope in scopes]
+    events = [poll.run_state.progress.last_progress_by_scope[awaited_scope] for awaited_scope in scopes]
     return max(events, key=lambda progress: progress.at)
 
 

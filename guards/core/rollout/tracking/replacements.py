@@ -27,11 +27,14 @@ def note_replacements(poll: Poll) -> RunState:
 
     At the first poll, also record each pool's size and the machines that are already starting.
     """
-    if not poll.run_state.initial_replicas_by_pool:
+    if not poll.run_state.tally.initial_replicas_by_pool:
         poll = replace(poll, run_state=_note_initial_state(poll))
 
     replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
-    return replace(poll.run_state, replaced_count=max(poll.run_state.replaced_count, replaced))
+    return replace(
+        poll.run_state,
+        tally=replace(poll.run_state.tally, replaced_count=max(poll.run_state.tally.replaced_count, replaced)),
+    )
 
 
 def _note_initial_state(poll: Poll) -> RunState:
@@ -45,9 +48,12 @@ def _note_initial_state(poll: Poll) -> RunState:
     records = gate_of(poll.snapshot).records
     return replace(
         poll.run_state,
-        initial_replicas_by_pool=replicas_by_pool,
-        initially_starting_uids=frozenset(starting_uids),
-        has_inherited_work=bool(records.replacements or records.cluster_baseline),
+        tally=replace(
+            poll.run_state.tally,
+            initial_replicas_by_pool=replicas_by_pool,
+            initially_starting_uids=frozenset(starting_uids),
+            has_inherited_work=bool(records.replacements or records.cluster_baseline),
+        ),
     )
 
 
@@ -55,7 +61,7 @@ def is_new_in_run(machine: Machine, poll: Poll) -> bool:
     """Return whether the machine was created during the run, or was still starting when the run began."""
     if machine.orphan_reason:
         return False
-    return machine.created_at >= poll.run_started_at or machine.uid in poll.run_state.initially_starting_uids
+    return machine.created_at >= poll.run_started_at or machine.uid in poll.run_state.tally.initially_starting_uids
 
 
 def _count_replaced(pool: Pool, poll: Poll) -> int:
@@ -63,7 +69,7 @@ def _count_replaced(pool: Pool, poll: Poll) -> int:
     living = exclude_deleting(poll.snapshot.machines_in_pool(pool))
     new_machines = [machine for machine in living if is_new_in_run(machine, poll)]
     old_count = len(living) - len(new_machines)
-    vacated_count = poll.run_state.initial_replicas_by_pool.get(pool.uid, 0) - old_count
+    vacated_count = poll.run_state.tally.initial_replicas_by_pool.get(pool.uid, 0) - old_count
     ready_count = sum(map(is_ready, new_machines))
     return max(0, min(vacated_count, ready_count))
 

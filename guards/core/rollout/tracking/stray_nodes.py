@@ -22,8 +22,13 @@ def note_node_owners(poll: Poll) -> RunState:
     """Record when each Node last had a Machine, for `SETTLE_TIME`."""
     if poll.snapshot.heartbeats is None:
         return poll.run_state
-    recent = {name: at for name, at in poll.run_state.node_owned_at.items() if poll.now - at < SETTLE_TIME}
-    return replace(poll.run_state, node_owned_at=recent | dict.fromkeys(_owned_node_names(poll.snapshot), poll.now))
+    recent = {name: at for name, at in poll.run_state.nodes.node_owned_at.items() if poll.now - at < SETTLE_TIME}
+    return replace(
+        poll.run_state,
+        nodes=replace(
+            poll.run_state.nodes, node_owned_at=recent | dict.fromkeys(_owned_node_names(poll.snapshot), poll.now)
+        ),
+    )
 
 
 def find_stray_nodes(poll: Poll) -> list[str]:
@@ -33,7 +38,7 @@ def find_stray_nodes(poll: Poll) -> list[str]:
         return []
 
     strays = []
-    for name in heartbeats.beats.keys() - _owned_node_names(poll.snapshot) - poll.run_state.node_owned_at.keys():
+    for name in heartbeats.beats.keys() - _owned_node_names(poll.snapshot) - poll.run_state.nodes.node_owned_at.keys():
         registered_at = heartbeats.beats[name].lease.node_registered_at
         has_settled = registered_at is not None and poll.snapshot.server_time - registered_at >= SETTLE_TIME
         if has_settled and not is_waived(poll.parameters.waive, "stray-node", name):

@@ -16,7 +16,7 @@ IN_USE, LEFT, RELEASED, REBOOTED, _, WIPING = HostStage
 
 
 def hosts_of(poll: Poll) -> list[FreedHost]:
-    return list(poll.run_state.freed_hosts.values())
+    return list(poll.run_state.hosts.freed_hosts.values())
 
 
 def test_host_belongs_to_the_replacement_in_which_its_machine_left() -> None:
@@ -34,7 +34,7 @@ AWAITED = {
 
 @pytest.mark.parametrize(("poll", "expected"), **cases(AWAITED))
 def test_wait_for_a_freed_host_is_noted(poll, expected) -> None:
-    assert tracking.record_awaited_hosts(poll).host_awaited_at == expected
+    assert tracking.record_awaited_hosts(poll).hosts.host_awaited_at == expected
 
 
 @pytest.mark.parametrize("earlier", [[], [host(server_name="s-1")]])
@@ -176,8 +176,8 @@ SERVERS = {
 def test_host_follows_its_server(stage, server, expected, is_progress) -> None:
     poll = poll_with(host(stage, stage_since=LONG_AGO, reboot_blocked_reason="earlier"))
     run_state = tracking.with_servers(poll, {"s-0": replace(RELEASED_SERVER, **server)}).run_state
-    assert run_state.freed_hosts.get("s-0") == expected
-    assert (WORKERS in run_state.last_progress_by_scope) is is_progress
+    assert run_state.hosts.freed_hosts.get("s-0") == expected
+    assert (WORKERS in run_state.progress.last_progress_by_scope) is is_progress
 
 
 @pytest.mark.parametrize(("stage", "server"), [(WIPING, {"is_wiping": True}), (REBOOTED, {"in_use": True})])

@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 
 from guards.core.advice.remedies.pause_commands import pause_commands
+from guards.core.checkpoint import with_values
 from guards.core.lease_state import ActionState
 from guards.core.notifications.active_run import current_notifications
 from guards.core.notifications.message import NotificationEvent, result_message
@@ -138,6 +139,6 @@ def test_failure_names_a_hold_only_if_nothing_else_explains_it(summary: str, nam
 
 
 def test_last_notification_counts_in_place_updates_apart() -> None:
-    run_state = replace(at(NOON).run_state, replaced_count=1, updated_in_place_count=3)
+    run_state = with_values(at(NOON).run_state, replaced_count=1, updated_in_place_count=3)
     message = result_message(ASKED, Result(Exit.DONE, ""), NOON, run_state=run_state)
     assert message.cause == "This run replaced 1 machine, and updated 3 machines in place."

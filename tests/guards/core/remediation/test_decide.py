@@ -8,6 +8,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.evidence import EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Snapshot
@@ -25,7 +26,19 @@ from guards.core.remediation.objections import RemediationCase
 from guards.core.remediation.proof import determine_action_state
 from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.run_state import RunState
-from tests.support.core.builders import CP, NOON, WORKERS, after, deleting, down, machine, parameters, snapshot, stale
+from tests.support.core.builders import (
+    CP,
+    NOON,
+    WORKERS,
+    after,
+    deleting,
+    down,
+    machine,
+    make_run_state,
+    parameters,
+    snapshot,
+    stale,
+)
 from tests.support.messages import says
 from tests.support.remediation.stuck_worlds import stuck
 
@@ -38,9 +51,9 @@ SILENT = FailedQuery(NoAnswerReason.UNREACHABLE, "10.0.0.1: no answer")
 def run_state(minutes: float = 60, **changes: object) -> RunState:
     """Return a RunState in which w-1 got its Node and went down `minutes` ago."""
     since = after(-60 * minutes)
-    base = RunState(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
+    base = make_run_state(started_at=NOON - 2 * HOUR, down_since={STUCK.uid: since})
     way = {STUCK.uid: Milestone("w-1", WORKERS, LifecycleStage.HAS_A_NODE, since)}
-    return replace(base, milestones=way, **changes)  # type: ignore[arg-type]
+    return with_values(base, milestones=way, **changes)  # type: ignore[arg-type]
 
 
 def make_poll(seen: Snapshot, knowing: RunState | None = None, **told: object) -> Poll:
@@ -115,7 +128,10 @@ def test_time_that_a_machine_has_been_unreachable_is_reset_if_it_was_not_queried
 ) -> None:
     before = run_state(talos_unreachable_since={STUCK.uid: after(-600)}, talos_queried_at=after(-60 * minutes))
     found = record_unreachable_machines(before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON)
-    assert (found.talos_unreachable_since, found.talos_queried_at) == ({STUCK.uid: after(since)}, NOON)
+    assert (found.failures.talos_unreachable_since, found.failures.talos_queried_at) == (
+        {STUCK.uid: after(since)},
+        NOON,
+    )
 
 
 def test_time_since_which_a_machine_has_been_unreachable_is_kept_across_a_pod_restart() -> None:
@@ -125,7 +141,7 @@ def test_time_since_which_a_machine_has_been_unreachable_is_kept_across_a_pod_re
     before = run_state(talos_unreachable_since={STUCK.uid: after(-600)})
     assert record_unreachable_machines(
         before, TalosAnswers(NOON, HEARD, {}), (STUCK,), NOON
-    ).talos_unreachable_since == {STUCK.uid: after(-600)}
+    ).failures.talos_unreachable_since == {STUCK.uid: after(-600)}
 
 
 DELETE = Action.DELETE

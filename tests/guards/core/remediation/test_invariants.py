@@ -10,6 +10,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.poll import Poll
@@ -114,7 +115,9 @@ def test_error_for_a_violated_safety_invariant_names_the_remediation_action_and_
 
 def test_final_safety_check_forbids_a_reboot_if_the_cluster_was_recreated_under_the_same_name() -> None:
     facts = stuck(WORKERS, Action.REBOOT)
-    assert broken(replace(facts, before=replace(facts.before, cluster_uid="uid-of-the-old-one"))) == {"acting-scope"}
+    assert broken(replace(facts, before=with_values(facts.before, cluster_uid="uid-of-the-old-one"))) == {
+        "acting-scope"
+    }
 
 
 @pytest.mark.thorough

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
+from guards.core.checkpoint import with_values
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState
 from guards.parameters import SCOPES, Scope
@@ -85,7 +86,7 @@ def of_whole_etcd(number: int, told: EtcdView | FailedQuery | None) -> Change:
 
 
 def of_run_state(**changes: object) -> Change:
-    return lambda world: replace(world, before=replace(world.before, **changes))  # type: ignore[arg-type]
+    return lambda world: replace(world, before=with_values(world.before, **changes))
 
 
 def of_pools(**changes: object) -> Change:

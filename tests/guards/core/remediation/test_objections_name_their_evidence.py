@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.evidence import FailedQuery, NoAnswerReason, TalosAnswer
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.observations import PollStreak, WorkflowState
@@ -152,16 +153,18 @@ def test_message_for_blocked_remediation_gives_the_actual_and_desired_number_of_
 def test_message_names_the_rule_when_remediation_is_refused_because_of_unreliable_data() -> None:
     facts = worker()
     run_state, first = facts.run_state, rung(Action.REBOOT)
-    assert facts.against(first, replace(run_state, backup_restore_evidence="resourceVersion went back")) == {
+    assert facts.against(first, with_values(run_state, backup_restore_evidence="resourceVersion went back")) == {
         "R-restored"
     }
     assert facts.against(first, replace(run_state, has_lost_state=True)) == {"R-memory"}
-    assert facts.against(first, replace(run_state, initially_down_uids=frozenset({facts.target.uid}))) == {"R-before"}
+    assert facts.against(first, with_values(run_state, initially_down_uids=frozenset({facts.target.uid}))) == {
+        "R-before"
+    }
     stopped = WorkflowState(binding_stop=Stop(scopes=(facts.target.scope,)))
     assert facts.against(first, replace(run_state, workflow=stopped)) == {"R-hold"}
-    assert facts.against(first, replace(run_state, steady_poll_streak=None)) == {"R-sight"}
-    assert facts.against(first, replace(run_state, steady_poll_streak=PollStreak(after(-59), 9))) == {"R-sight"}
-    assert facts.against(first, replace(run_state, steady_poll_streak=PollStreak(after(-600), 2))) == {"R-sight"}
+    assert facts.against(first, with_values(run_state, steady_poll_streak=None)) == {"R-sight"}
+    assert facts.against(first, with_values(run_state, steady_poll_streak=PollStreak(after(-59), 9))) == {"R-sight"}
+    assert facts.against(first, with_values(run_state, steady_poll_streak=PollStreak(after(-600), 2))) == {"R-sight"}
 
 
 def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_a_reboot() -> None:
@@ -178,7 +181,7 @@ def test_reboot_is_forbidden_if_the_machine_recently_booted_or_recently_refused_
 
 def test_machine_unreachable_for_the_whole_stuck_after_period_may_be_deleted() -> None:
     facts = worker().with_answer(0, SILENT)
-    run_state = replace(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
+    run_state = with_values(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
     assert facts.against(EscalationStep(Action.DELETE, "unreachable for 30m"), run_state) == set()
 
 
@@ -215,5 +218,5 @@ def test_final_safety_check_forbids_rebooting_a_machine_that_talos_reports_as_re
 
 def test_previously_unreachable_machine_is_not_deleted_if_talos_now_answers_permission_denied() -> None:
     facts = worker().with_answer(0, FailedQuery(NoAnswerReason.DENIED, "10.0.1.1: denied"))
-    run_state = replace(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
+    run_state = with_values(facts.run_state, talos_unreachable_since={facts.target.uid: after(-1800)})
     assert facts.against(rung(Action.DELETE), run_state) == {"R-silence"}

@@ -12,7 +12,6 @@ from guards.core.observations import PollStreak
 from guards.core.poll import Poll
 from guards.core.remediation.ladder import EscalationStep
 from guards.core.remediation.objections import RemediationCase, find_action_objections
-from guards.core.run_state import RunState
 from guards.shared.values import MachineDeletion, Ready
 from tests.support.core.builders import (
     CLUSTER,
@@ -23,6 +22,7 @@ from tests.support.core.builders import (
     deleting,
     down,
     machine,
+    make_run_state,
     parameters,
     pool,
     snapshot,
@@ -31,7 +31,9 @@ from tests.support.core.builders import (
 STUCK = down("w-1", addresses=("10.0.0.1",))
 OTHERS = (machine("w-2"), machine("w-3"))
 LONG_BOOTED = int((NOON - timedelta(hours=2)).timestamp())
-STEADY = RunState(started_at=NOON - timedelta(hours=1), steady_poll_streak=PollStreak(NOON - timedelta(minutes=5), 10))
+STEADY = make_run_state(
+    started_at=NOON - timedelta(hours=1), steady_poll_streak=PollStreak(NOON - timedelta(minutes=5), 10)
+)
 
 
 def answer(one: Machine, boot_time: int = LONG_BOOTED) -> TalosAnswer:

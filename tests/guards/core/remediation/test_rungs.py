@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.evidence import EtcdMemberInfo, EtcdView, FailedQuery, NoAnswerReason, TalosAnswer, TalosAnswers
 from guards.core.lease_state import Action, ActionState, LeaseState, RemediationRecord
 from guards.core.model import Machine
@@ -17,7 +18,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.parameters import Parameters
 from guards.shared.messages.remedies import Risk
-from tests.support.core.builders import LONG_AGO, NOON, down, machine, old, parameters, snapshot
+from tests.support.core.builders import LONG_AGO, NOON, down, machine, make_run_state, old, parameters, snapshot
 
 HOUR = timedelta(hours=1)
 NO_ACTS = LeaseState()
@@ -38,7 +39,7 @@ def next_for(
     **told: str,
 ) -> EscalationStep | Finding:
     poll = snapshot(target, *(m for m in OTHERS if target.name.startswith("cp-")))
-    run_state = RunState(started_at=NOON - HOUR, talos_unreachable_since={target.uid: NOON - silent})
+    run_state = make_run_state(started_at=NOON - HOUR, talos_unreachable_since={target.uid: NOON - silent})
     return choose_escalation_step(
         target,
         Poll(poll, run_state, parameters(**told)),
@@ -49,7 +50,7 @@ def next_for(
 
 def down_for_hours(target: Machine) -> RunState:
     milestone = Milestone(target.name, target.scope, LifecycleStage.HAS_A_NODE, NOON - 3 * HOUR)
-    return RunState(
+    return make_run_state(
         started_at=LONG_AGO, milestones={target.uid: milestone}, down_since={target.uid: milestone.reached_at}
     )
 
@@ -187,10 +188,10 @@ def test_reboot_is_chosen_for_a_stuck_machine_that_answers_over_the_talos_api() 
 
 def test_time_that_a_machine_has_been_stuck_is_counted_from_its_latest_state_change_or_remediation() -> None:
     target = down("w-1")
-    run_state = replace(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
+    run_state = with_values(down_for_hours(target), down_since={target.uid: NOON - 4 * HOUR})
 
     def since(lease_state: LeaseState = NO_ACTS, seen: Machine = target, **changes: Mapping[str, datetime]) -> datetime:
-        found = Poll(snapshot(seen), replace(run_state, **changes), parameters())  # type: ignore[arg-type]
+        found = Poll(snapshot(seen), with_values(run_state, **changes), parameters())  # type: ignore[arg-type]
         return stuck_since(seen, found, lease_state)
 
     assert since() == NOON - 3 * HOUR
@@ -224,12 +225,12 @@ def test_unrepairable_machine_that_was_down_before_the_run_fails_it_only_if_the_
 ) -> None:
     target = down("w-1")
     since = NOON - 3 * HOUR
-    stuck = replace(down_for_hours(target), talos_unreachable_since={target.uid: since})
+    stuck = with_values(down_for_hours(target), talos_unreachable_since={target.uid: since})
     lease_state = done(down("w-9") if rule == "R-budget" else target, ActionState.UNPROVEN)
     told = parameters(maxRemediations=budget)
     for before, last, ends in ((False, 1, True), (True, 1, False), (True, 30, True)):
         moved = {target.scope: Progress(NOON - timedelta(minutes=last), "w-2 Ready")}
-        run_state = replace(
+        run_state = with_values(
             stuck, initially_down_uids=frozenset({target.uid} if before else ()), last_progress_by_scope=moved
         )
         silent = TalosAnswers(NOON, {target.uid: SILENT}, {})

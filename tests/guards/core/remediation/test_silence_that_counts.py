@@ -17,7 +17,7 @@ from guards.core.remediation.objections import RemediationCase, find_action_obje
 from guards.core.remediation.silence import record_unreachable_machines
 from guards.core.run_state import RunState
 from guards.talos.no_answer import classify_failure
-from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
+from tests.support.core.builders import NOON, after, down, machine, make_run_state, parameters, snapshot
 
 STUCK = down("w-1", addresses=("10.0.0.1",), is_kubelet_unresponsive=True)
 OTHERS = (machine("w-2"), machine("w-3"))
@@ -43,7 +43,7 @@ def answer(hostname: str) -> TalosAnswer:
 def test_machine_that_was_not_queried_is_not_remediated(case: str) -> None:
     seen, told = UNSEEN[case]
     wanted = parameters(maxRemediations="3", nodeName="management-1")
-    run_state = RunState(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
+    run_state = make_run_state(started_at=after(-7200), down_since={STUCK.uid: after(-7000)})
     for second in range(-7000, 1, 100):
         run_state = record_unreachable_machines(run_state, rounds(after(second), told), (seen, *OTHERS), after(second))
     poll = snapshot(seen, *OTHERS)
@@ -85,7 +85,7 @@ def test_machines_unreachable_timer_restarts_after_a_poll_that_does_not_find_it_
     run_state = RunState(started_at=after(-7200))
     for second, told in ((-120, SILENT), (-90, SILENT), (-60, between), (-30, SILENT), (0, SILENT)):
         run_state = record_unreachable_machines(run_state, rounds(after(second), told), (STUCK, *OTHERS), after(second))
-    assert run_state.talos_unreachable_since.get(STUCK.uid) == after(-30)
+    assert run_state.failures.talos_unreachable_since.get(STUCK.uid) == after(-30)
 
 
 def test_unreachable_timer_restarts_after_long_gap_between_queries() -> None:
@@ -111,7 +111,7 @@ def test_silent_machine_counts_as_unreachable_only_if_most_other_machines_answer
     run_state = record_unreachable_machines(
         RunState(started_at=NOON), TalosAnswers(NOON, {STUCK.uid: SILENT, **answers}, {}), (STUCK,), NOON
     )
-    assert (STUCK.uid in run_state.talos_unreachable_since) is counts
+    assert (STUCK.uid in run_state.failures.talos_unreachable_since) is counts
 
 
 def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> None:
@@ -125,7 +125,7 @@ def test_machine_whose_kubelet_still_reports_does_not_count_as_unreachable() -> 
         run_state = record_unreachable_machines(
             run_state, rounds(after(second), SILENT), (alive, *OTHERS), after(second)
         )
-    assert not run_state.talos_unreachable_since
+    assert not run_state.failures.talos_unreachable_since
     poll = Poll(snapshot(alive, *OTHERS), run_state, parameters())
     found = choose_escalation_step(alive, poll, LeaseState(), rounds(NOON, SILENT))
     assert isinstance(found, EscalationStep)
@@ -162,7 +162,7 @@ def test_rebooted_machine_that_does_not_answer_is_deleted_only_after_30_minutes_
 
     A manual upgrade blocks the delete while Talos reports it, but Talos cannot report it during the restart.
     """
-    run_state = RunState(
+    run_state = make_run_state(
         started_at=after(-7200), talos_unreachable_since={} if silent_for is None else {STUCK.uid: after(-silent_for)}
     )
     poll = Poll(snapshot(STUCK, *OTHERS), run_state, parameters(stuckAfter="30m", scope="workers"))

@@ -2,6 +2,7 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.lease_state import LeaseState
 from guards.core.request_record import Ending, Origin, with_generation
 from guards.core.requests.continuation import (
@@ -10,10 +11,9 @@ from guards.core.requests.continuation import (
     next_run_name,
     record_backstop_pass,
 )
-from guards.core.run_state import RunState
 from guards.parameters import Scope
 from guards.subcommand_parameters import BackstopStarts
-from tests.support.core.builders import CP, NOON, WORKERS, after, parameters
+from tests.support.core.builders import CP, NOON, WORKERS, after, make_run_state, parameters
 from tests.support.core.requests import polled, recorded, seen
 from tests.support.gate.polls import NEW, OLD, make_poll
 
@@ -71,11 +71,11 @@ def test_only_an_unfinished_run_passes_on_its_limits():
 
 
 def test_a_run_that_saw_a_restore_is_not_followed():
-    progress = RunState(started_at=NOON, backup_restore_evidence="it went back")
+    progress = make_run_state(started_at=NOON, backup_restore_evidence="it went back")
     assert not next_run(seen(), recorded(), run_state=progress, saved_by_run_uid="earlier")
     assert next_run(seen(), recorded(), run_state=progress, saved_by_run_uid="another")
     assert next_run(
-        seen(), recorded(), run_state=replace(progress, backup_restore_evidence=""), saved_by_run_uid="earlier"
+        seen(), recorded(), run_state=with_values(progress, backup_restore_evidence=""), saved_by_run_uid="earlier"
     )
 
 

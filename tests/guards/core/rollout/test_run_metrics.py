@@ -44,6 +44,6 @@ def test_run_counts_the_replaced_machines_and_the_most_machines_that_were_down_a
     first = build_poll(
         RunState(started_at=NOON), snapshot(down("w-1", created_at=NOON), down("w-2")), parameters()
     ).run_state
-    assert (first.replaced_count, first.peak_not_ready_count) == (0, 2)
+    assert (first.tally.replaced_count, first.tally.peak_not_ready_count) == (0, 2)
     later = three(400, first).run_state
-    assert (later.replaced_count, later.peak_not_ready_count) == (2, 2)
+    assert (later.tally.replaced_count, later.tally.peak_not_ready_count) == (2, 2)

@@ -15,7 +15,14 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import pytest
 
-from guards.core.checkpoint import extract_persisted_state, is_same_state, restore_run_state
+from guards.core.checkpoint import (
+    RECORD_TYPES,
+    VALUE_FIELDS,
+    extract_persisted_state,
+    is_same_state,
+    restore_run_state,
+    with_values,
+)
 from guards.core.freed import HostStage
 from guards.core.lease_state import Action, ActionState, LastRun, LeaseState, RemediationRecord, ReplacementDurations
 from guards.core.model import Snapshot
@@ -30,6 +37,7 @@ from guards.shared.argo.hooks import Phase
 from guards.shared.argo.stages import Stage
 from guards.shared.messages.remedies import Purpose, Risk, Start
 from guards.shared.runs import RunKind
+from guards.shared.stored import stored_key
 from tests.support.core.builders import (
     CP,
     HEALTHY_CP,
@@ -38,15 +46,18 @@ from tests.support.core.builders import (
     after,
     down,
     machine,
+    make_run_state,
     parameters,
     pool,
     snapshot,
     stale,
+    value_of,
 )
 
-FIELDS = {field.name: field for field in fields(RunState)}
+FIELDS = {field.name: field for field in VALUE_FIELDS}
 LASTING = [name for name, field in FIELDS.items() if field.metadata["persisted"]]
-HINTS = get_type_hints(RunState)
+OWNERS = (RunState, *RECORD_TYPES.values())
+HINTS = {name: hint for owner in OWNERS for name, hint in get_type_hints(owner).items() if name not in RECORD_TYPES}
 
 
 def filled(hint: Any, number: int = 1) -> Any:
@@ -76,7 +87,7 @@ def filled(hint: Any, number: int = 1) -> Any:
 
 @cache
 def full(number: int = 1) -> RunState:
-    return RunState(**{name: filled(hint, number) for name, hint in HINTS.items()})
+    return make_run_state(**{name: filled(hint, number) for name, hint in HINTS.items()})
 
 
 def written(ledger: LeaseState) -> dict[str, str]:
@@ -92,15 +103,25 @@ def default(field: Field[Any]) -> Any:
     return field.default_factory() if field.default_factory is not MISSING else field.default
 
 
-@pytest.mark.parametrize("name", FIELDS)
+@pytest.mark.parametrize("name", HINTS)
 def test_every_run_state_field_declares_whether_it_is_persisted(name: str) -> None:
     assert isinstance(FIELDS[name].metadata["persisted"], bool)
 
 
+def test_no_two_records_of_the_run_state_share_a_name_or_a_key() -> None:
+    assert len(FIELDS) == len({stored_key(field) for field in VALUE_FIELDS}) == len(VALUE_FIELDS)
+    assert len({stored_key(field) for field in fields(RunState)}) == len(fields(RunState))
+
+
+def test_lease_has_the_fields_of_all_records_side_by_side() -> None:
+    progress = written(LeaseState(run_state=extract_persisted_state(full())))["capi-rollout/progress"]
+    assert json.loads(progress)["memory"].keys() == {stored_key(FIELDS[name]) for name in LASTING}
+
+
 @pytest.mark.parametrize("name", FIELDS)
 def test_run_state_saved_to_the_lease_keeps_only_the_fields_declared_as_persistent(name: str) -> None:
-    kept = getattr(extract_persisted_state(full()), name)
-    assert kept == (getattr(full(), name) if name in LASTING else default(FIELDS[name]))
+    kept = value_of(extract_persisted_state(full()), name)
+    assert kept == (value_of(full(), name) if name in LASTING else default(FIELDS[name]))
 
 
 @pytest.mark.parametrize("name", LASTING)
@@ -109,15 +130,15 @@ def test_every_persisted_field_round_trips_through_annotations(name: str) -> Non
     again = read(written(ledger))
     assert again == ledger
     assert again.run_state is not None
-    assert getattr(again.run_state, name) == getattr(full(), name)
-    alone = LeaseState(run_state=replace(RunState(started_at=NOON), **{name: getattr(full(), name)}))
+    assert value_of(again.run_state, name) == value_of(full(), name)
+    alone = LeaseState(run_state=with_values(RunState(started_at=NOON), **{name: value_of(full(), name)}))
     assert read(written(alone)).run_state == alone.run_state
 
 
 @pytest.mark.parametrize("name", LASTING)
 def test_restarted_pod_recovers_every_run_state_field_that_is_persisted_in_the_lease(name: str) -> None:
-    active = replace(full(), suspended_until=None)
-    assert getattr(restore_run_state(extract_persisted_state(active), NOON, NOON), name) == getattr(active, name)
+    active = with_values(full(), suspended_until=None)
+    assert value_of(restore_run_state(extract_persisted_state(active), NOON, NOON), name) == value_of(active, name)
 
 
 @pytest.mark.parametrize("name", LASTING)
@@ -127,10 +148,10 @@ def test_lease_is_written_when_a_persisted_field_of_the_run_state_changes(name: 
     """
     one, other = (
         extract_persisted_state(full()),
-        extract_persisted_state(replace(full(), **{name: filled(HINTS[name], 7)})),
+        extract_persisted_state(with_values(full(), **{name: filled(HINTS[name], 7)})),
     )
     if one == other:  # a type with few values
-        other = replace(one, **{name: type(getattr(one, name))()})
+        other = with_values(one, **{name: type(value_of(one, name))()})
     assert one != other
     assert is_same_state(one, other) is FIELDS[name].metadata["volatile"]
     assert is_same_state(one, one)
@@ -213,7 +234,9 @@ def test_duration_estimates_are_dropped_first_when_the_state_does_not_fit_into_t
 
 
 def knowing(count: int) -> LeaseState:
-    return LeaseState(run_state=RunState(started_at=NOON, unavailable_uids=frozenset(uid(n) for n in range(count))))
+    return LeaseState(
+        run_state=make_run_state(started_at=NOON, unavailable_uids=frozenset(uid(n) for n in range(count)))
+    )
 
 
 @pytest.mark.thorough
@@ -221,7 +244,7 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
     """Check that trimming oversized state keeps the fields that name no single machine, and those that rule out G3, the
     budget exception for overlapping control-plane machines.
     """
-    memory = replace(
+    memory = with_values(
         extract_persisted_state(full()), has_lost_state=False, unavailable_uids=frozenset(uid(n) for n in range(5_000))
     )
     again = read(written(LeaseState(saved_by_run_uid="run-1", saved_by_step="workers", run_state=memory))).run_state
@@ -236,7 +259,7 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
         "ever_ready_uids",
         "backup_restore_evidence",
     ):
-        assert getattr(again, name) == getattr(memory, name)
+        assert value_of(again, name) == value_of(memory, name)
     for name in (
         "unavailable_uids",
         "last_reachable_at",
@@ -246,7 +269,7 @@ def test_run_state_that_is_too_large_for_the_lease_is_stored_without_per_machine
         "talos_unreachable_since",
         "pinned_pools",
     ):
-        assert getattr(again, name) == default(FIELDS[name]), name
+        assert value_of(again, name) == default(FIELDS[name]), name
 
 
 @pytest.mark.parametrize(("more", "whole"), [(0, True), (1, False)])

@@ -69,7 +69,7 @@ def test_previous_release_lease_is_parsed_with_all_remediation_records(moment: s
     )
     assert ledger.run_state is not None
     uid = annotations(RECORDED[moment])["progress"]["memory"]["cluster_uid"]
-    assert ledger.run_state.cluster_uid == uid
+    assert ledger.run_state.cluster.cluster_uid == uid
     pins = annotations(RECORDED[moment])["progress"]["memory"]["pins"]
     assert {uid: (pin.name, pin.generation, pin.replicas) for uid, pin in ledger.run_state.pinned_pools.items()} == {
         uid: (pin["name"], pin["generation"], pin["replicas"]) for uid, pin in pins.items()
@@ -164,4 +164,4 @@ def test_remediation_states_and_machine_stages_in_the_lease_are_readable_by_the_
     assert {state.value for state in ActionState} <= known
     memory = parse_lease_state(RECORDED["act-sent"]).run_state
     assert memory is not None
-    assert {milestone.stage for milestone in memory.milestones.values()} <= set(range(4))
+    assert {milestone.stage for milestone in memory.progress.milestones.values()} <= set(range(4))

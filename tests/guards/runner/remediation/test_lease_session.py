@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.checkpoint import extract_persisted_state
+from guards.core.checkpoint import extract_persisted_state, with_values
 from guards.core.lease_state import MAX_SENTENCE_BYTES, Action, ActionState, LastRun, LeaseState, RemediationRecord
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
@@ -25,7 +25,7 @@ from guards.parameters import Parameters, Scope
 from guards.runner.session import LeaseSession, release_lease
 from guards.simulator import faults
 from guards.simulator.simulation import Simulation
-from tests.support.core.builders import down, machine, old, pool, snapshot
+from tests.support.core.builders import down, machine, make_run_state, old, pool, snapshot
 from tests.support.messages import says
 from tests.support.remediation.bench import LEASE_NAME, RUN, UID, Bench
 from tests.support.remediation.leases import OTHER, held_by_another
@@ -119,7 +119,7 @@ def outcome(pod: Pod, exit: int | None, run: str = UID) -> LastRun:
 def test_new_run_starts_with_empty_run_state() -> None:
     pod = Pod()
     assert pod.session.not_held_reason == "the Lease is not held"
-    assert pod.begin() == RunState(started_at=pod.world.now(), lacks_last_copies=True)  # there was no Lease
+    assert pod.begin() == make_run_state(started_at=pod.world.now(), lacks_last_copies=True)  # there was no Lease
     assert pod.session.not_held_reason is None
 
 
@@ -132,15 +132,15 @@ def test_next_step_keeps_the_stored_run_state_but_starts_a_new_progress_timeout(
     pod, run_state = first_pod()
     pod.world.advance(60)
     taken = Pod(pod.bench, CONTROL_PLANE).begin()
-    assert taken.down_since == run_state.down_since
+    assert taken.failures.down_since == run_state.failures.down_since
     assert (
-        taken.last_progress_by_scope[CONTROL_PLANE].description,
-        taken.last_progress_by_scope[CONTROL_PLANE].at,
+        taken.progress.last_progress_by_scope[CONTROL_PLANE].description,
+        taken.progress.last_progress_by_scope[CONTROL_PLANE].at,
     ) == (
         "waiting for control-plane began",
         pod.world.now(),
     )
-    assert taken.last_progress_by_scope[WORKERS] == run_state.last_progress_by_scope[WORKERS]
+    assert taken.progress.last_progress_by_scope[WORKERS] == run_state.progress.last_progress_by_scope[WORKERS]
 
 
 @pytest.mark.parametrize(
@@ -235,7 +235,7 @@ def test_lease_held_by_another_run_is_logged_once() -> None:
 @pytest.mark.thorough
 def test_both_the_current_and_the_next_pod_log_that_the_run_state_was_too_large_for_the_lease() -> None:
     pod = Pod()
-    run_state = replace(pod.begin(), unavailable_uids=frozenset(f"uid-{n:08}" for n in range(9_000)))
+    run_state = with_values(pod.begin(), unavailable_uids=frozenset(f"uid-{n:08}" for n in range(9_000)))
     assert pod.session.store(pod.session.build_lease_state(pod.knowing(run_state)))
     assert "too large to persist" in pod.lines[0]
     later = Pod(pod.bench)

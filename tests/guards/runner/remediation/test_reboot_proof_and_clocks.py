@@ -14,7 +14,7 @@ from guards.core.run_state import RunState
 from guards.simulator import faults
 from guards.simulator.records import RebootFault
 from guards.simulator.rehearsals.scenarios import WORKERS
-from tests.support.core.builders import NOON, after, down, machine, parameters, snapshot
+from tests.support.core.builders import NOON, after, down, machine, make_run_state, parameters, snapshot
 from tests.support.remediation.bench import Bench, hang_at_birth, node_registered_condition
 
 STUCK = down("w-1", addresses=("10.0.0.1",))
@@ -38,7 +38,7 @@ def proof(seconds: float, booted: datetime, *, clock: float = 0, done: Remediati
     shown = int((booted + timedelta(seconds=clock)).timestamp())
     told = TalosAnswer("10.0.0.1", "node-w-1", "v1.12.4", shown, at - booted, "running")
     poll = snapshot(STUCK, machine("w-2"), machine("w-3"), at=at)
-    run_state = RunState(started_at=after(-7200), steady_poll_streak=PollStreak(after(-7200), 99))
+    run_state = make_run_state(started_at=after(-7200), steady_poll_streak=PollStreak(after(-7200), 99))
     return determine_action_state(
         done or act(), Poll(poll, run_state, parameters()), TalosAnswers(at, {STUCK.uid: told}, {})
     )

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.lease_state import Action, ActionState, LeaseState
 from guards.core.verdict import Finding, Verdict
 from guards.exits import Exit
@@ -43,9 +44,9 @@ def test_unusable_credential_is_reported_while_the_step_waits() -> None:
 
 def test_one_poll_without_a_credential_ends_a_machines_silence() -> None:
     case = stuck(Scope.WORKERS, Action.REBOOT)
-    run_state = replace(case.run_state, talos_unreachable_since={case.target.uid: after(-60)})
+    run_state = with_values(case.run_state, talos_unreachable_since={case.target.uid: after(-60)})
     poll, _ = remediator_without_credential().after_poll(case.poll(run_state), WAITING)
-    assert poll.run_state.talos_unreachable_since == {}
+    assert poll.run_state.failures.talos_unreachable_since == {}
 
 
 def test_delete_is_confirmed_although_no_machine_is_down_any_more() -> None:

@@ -1,11 +1,10 @@
 """A pod that restarts at a bad moment continues as its predecessor would have."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from guards.core.checkpoint import extract_persisted_state, restore_run_state
+from guards.core.checkpoint import extract_persisted_state, restore_run_state, with_values
 from guards.core.model import Machine
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.decide import decide
@@ -58,7 +57,7 @@ def exits(before: Machine, now: Machine, *seconds: int, forgetful: bool = False)
     first = build_poll(RunState(started_at=NOON), snapshot(before, machine("w-2"), machine("w-3")), parameters())
     run_state, found = restore_run_state(extract_persisted_state(first.run_state), NOON, after(seconds[0])), []
     if forgetful:
-        run_state = replace(run_state, has_lost_state=True, last_reachable_at=None)
+        run_state = with_values(run_state, has_lost_state=True, last_reachable_at=None)
     for second in seconds:
         poll = build_poll(run_state, snapshot(now, down("w-2"), machine("w-3"), at=after(second)), parameters())
         run_state = poll.run_state

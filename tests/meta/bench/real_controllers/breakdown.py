@@ -62,7 +62,7 @@ def marks_in(body: Object) -> Iterator[tuple[str, object]]:
     """Yield the marks that a Lease, a Workflow or a Pod has reached."""
     if body["kind"] == "Lease":
         run_state = parse_lease_state(body).run_state
-        yield from ((each.stage, each.number) for each in (run_state.rounds if run_state else ()))
+        yield from ((each.stage, each.number) for each in (run_state.hooks.rounds if run_state else ()))
     elif body["kind"] == "Workflow":
         for key, node in nodes_by_id(body).items():
             if node.get("templateName") in HOOK_TEMPLATES and node["phase"] == "Succeeded":

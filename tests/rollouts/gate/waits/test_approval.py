@@ -38,7 +38,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
         *("preflight", "control-plane"),
         *("preflight", "control-plane", "workers") * 2,
     ]
-    assert LeaseLock(cluster, cluster, run.parameters).read_without_acquiring()[0].run_state.replaced_count == 6
+    assert LeaseLock(cluster, cluster, run.parameters).read_without_acquiring()[0].run_state.tally.replaced_count == 6
 
 
 def test_before_workers_setting_makes_the_run_wait_for_approval_between_control_plane_and_workers() -> None:

@@ -21,7 +21,7 @@ from guards.core.replacements import Departure, Replacement
 from guards.core.rollout.tracking.pools import create_pinned_pool
 from guards.core.verdict import Wait
 from guards.shared.values import Ready
-from tests.support.core.builders import NOON, after, deleting, machine, starting
+from tests.support.core.builders import NOON, after, deleting, machine, starting, with_state
 from tests.support.gate.builders import (
     AHEAD,
     BEHIND,
@@ -313,7 +313,7 @@ def test_retry_defers_only_the_checks_that_fail(named: str, awaited: list[str]) 
 def test_postponed_check_does_not_hide_another_failing_check() -> None:
     successor, checks = ready("w-1", 900, outdated_reasons=OUTDATED), {CEPH: FAILING, check("database"): FAILING}
     poll = make_poll(successor, W_2, W_3, checks=checks, replaceMachine="w-1", repairMachines="w-1")
-    poll = poll.with_run_state(check_passing_periods={check("database").key: (poll.now, poll.now)})
+    poll = with_state(poll, check_passing_periods={check("database").key: (poll.now, poll.now)})
     (wait,) = health_check_waits(poll, WORKER_POOL, removal(successor))
     assert "database" in wait.reason
 

@@ -35,7 +35,7 @@ FAILURES = {
 @pytest.mark.parametrize(("machine", "expected"), **cases(FAILURES))
 def test_time_since_the_last_poll_counts_only_while_the_same_failure_is_seen(machine, expected):
     poll = make_poll(machine, W_2, W_3, run_state={"downtimes": seen(60), "last_polled_at": ago(10) - AHEAD})
-    assert record_downtimes(poll).downtimes == expected
+    assert record_downtimes(poll).failures.downtimes == expected
 
 
 @pytest.mark.parametrize(
@@ -54,12 +54,12 @@ def test_removal_of_a_healthy_machine_does_not_rely_on_another_one_being_broken(
 
 def test_first_poll_of_a_pod_adds_no_downtime():
     poll = make_poll(BROKEN, W_2, W_3, run_state={"downtimes": seen(60), "last_polled_at": None})
-    assert record_downtimes(poll).downtimes == seen(60)
+    assert record_downtimes(poll).failures.downtimes == seen(60)
 
 
 def test_machine_that_is_being_deleted_has_no_downtime():
     poll = make_poll(failed("w-1", 900, deleting_since=ago(5)), W_2, W_3, run_state={"downtimes": seen(60)})
-    assert record_downtimes(poll).downtimes == {}
+    assert record_downtimes(poll).failures.downtimes == {}
 
 
 def test_wait_says_how_long_the_machine_must_be_seen_down():

@@ -114,7 +114,7 @@ def test_only_an_empty_machine_goes_without_heartbeats(poll: Poll, going: Machin
 
 def test_a_run_remembers_the_connection_through_a_suspension_and_a_new_pod() -> None:
     poll = make_poll(**RUN)
-    assert not record_connection(poll).was_cluster_connected
+    assert not record_connection(poll).nodes.was_cluster_connected
     run_state = extract_persisted_state(
         state_for_suspension(record_connection(connected()), Wait("soak", ""), poll.now)
     )

@@ -40,7 +40,7 @@ def test_median_counts_only_durations_between_zero_and_three_hours(seconds, expe
 
 @pytest.mark.parametrize(("state", "since"), [("deleting", after(-5)), ("leaving", NOON), ("updating", NOON)])
 def test_timing_starts_when_a_machine_departs(state, since):
-    assert record_replacement_times(make_poll(cp=f"{state} old old")).replacing_since == {"uid-cp": since}
+    assert record_replacement_times(make_poll(cp=f"{state} old old")).pace.replacing_since == {"uid-cp": since}
 
 
 UNTIMED = {
@@ -52,7 +52,7 @@ UNTIMED = {
 
 @pytest.mark.parametrize("state", **cases(UNTIMED))
 def test_replacement_is_not_timed_if_it_is_ungated_or_waits_for_another_pool(state):
-    assert record_replacement_times(make_poll(w="deleting old old", **state)).replacing_since == {}
+    assert record_replacement_times(make_poll(w="deleting old old", **state)).pace.replacing_since == {}
 
 
 def finished(departed=-600, created=-500, ready=-200, earlier=(), **state):
@@ -75,23 +75,23 @@ MEASURED = {
 @pytest.mark.parametrize(("state", "seconds"), **cases(MEASURED))
 def test_replacement_lasts_from_the_departure_until_a_successor_is_available(state, seconds):
     run_state = finished(**state)
-    assert (run_state.replacement_durations, run_state.replacing_since) == ({POOL: durations(*seconds)}, {})
+    assert (run_state.pace.replacement_durations, run_state.pace.replacing_since) == ({POOL: durations(*seconds)}, {})
 
 
 def test_only_the_last_three_replacements_are_kept():
-    assert finished(earlier=(900, 100, 200)).replacement_durations == {POOL: durations(100, 200, 400)}
+    assert finished(earlier=(900, 100, 200)).pace.replacement_durations == {POOL: durations(100, 200, 400)}
 
 
 def test_pools_are_timed_side_by_side():
     poll = make_poll(w="deleting old old", x="deleting old old")
-    assert set(record_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}
+    assert set(record_replacement_times(poll).pace.replacing_since) == {"uid-w", "uid-x"}
 
 
 def test_pool_with_an_open_gate_does_not_stop_the_timing_of_another():
     poll = make_poll(w="deleting old old", x="deleting old old", overrides=[override("MachineDeployment", "w")])
-    assert list(record_replacement_times(poll).replacing_since) == ["uid-x"]
+    assert list(record_replacement_times(poll).pace.replacing_since) == ["uid-x"]
 
 
 def test_replacements_in_two_pools_are_both_timed():
     poll = make_poll(w="deleting old old", x="deleting old old")
-    assert set(record_replacement_times(poll).replacing_since) == {"uid-w", "uid-x"}
+    assert set(record_replacement_times(poll).pace.replacing_since) == {"uid-w", "uid-x"}

@@ -20,7 +20,7 @@ from guards.core.gate.machines.last_copies import (
 from guards.core.gate.machines.prediction import predict_removals
 from guards.core.gate.machines.removals import Loss, Removal
 from guards.shared.storage import Disks, StorageEntry, StorageKind, encode_storage
-from tests.support.core.builders import after
+from tests.support.core.builders import after, with_state
 from tests.support.gate import polls
 from tests.support.gate.polls import (
     OBSERVED,
@@ -126,7 +126,7 @@ REMEMBERED = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(REMEMBERED))
 def test_run_remembers_as_last_copies(state, expected):
-    assert record_damage(make_poll(**state)).last_copy_names == expected
+    assert record_damage(make_poll(**state)).damage.last_copy_names == expected
 
 
 DAMAGE = {
@@ -142,7 +142,7 @@ DAMAGE = {
 
 @pytest.mark.parametrize(("state", "expected"), **cases(DAMAGE))
 def test_run_remembers_as_damage(state, expected):
-    assert record_damage(make_poll(**state)).repair_target_uids == expected
+    assert record_damage(make_poll(**state)).damage.repair_target_uids == expected
 
 
 def test_damage_is_what_a_repair_run_found_or_would_find():
@@ -205,8 +205,8 @@ SILENT = {
 @pytest.mark.parametrize(("seen", "ahead", "run_state", "doubted"), **cases(SILENT))
 def test_whether_a_stray_node_casts_doubt_if_it_has_been_silent(seen, ahead, run_state, doubted):
     """`seen` is its last heartbeat, in seconds after the Machine's creation."""
-    poll = with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node_name="").with_run_state(
-        **run_state
+    poll = with_state(
+        with_machine(make_poll(w="old+unbooted old old", **found_down()), "w-1", node_name=""), **run_state
     )
     found = heartbeats("stray")
     beat = replace(found.beats["stray"], seen_at=machine_of(poll, "w-1").created_at + timedelta(seconds=seen))

@@ -8,7 +8,7 @@ import pytest
 from guards.core.gate.machines import health
 from guards.core.model import Machine
 from guards.shared.values import Ready
-from tests.support.core.builders import LONG_AGO, WORKERS, machine, pool, starting
+from tests.support.core.builders import LONG_AGO, WORKERS, machine, pool, starting, with_state
 from tests.support.gate.builders import ago, failed, hostless, make_poll, ready
 
 STATES = {
@@ -123,5 +123,5 @@ def test_next_health_change_is_the_earliest_time_at_which_a_machine_becomes_stab
 def test_stability_is_judged_again_once_the_run_state_has_a_clock_jump() -> None:
     poll = make_poll()
     assert health.unstable_machines(poll) == ()
-    after_jump = poll.with_run_state(last_clock_jump_at=poll.now)
+    after_jump = with_state(poll, last_clock_jump_at=poll.now)
     assert health.unstable_machines(after_jump) == poll.snapshot.machines != ()

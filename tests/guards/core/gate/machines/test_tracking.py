@@ -318,7 +318,7 @@ def test_poll_with_an_unknown_node_status_is_no_proof_that_a_new_machine_was_nev
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
-    assert with_watched_successors(poll).run_state.never_ready_confirmed_at == (
+    assert with_watched_successors(poll).run_state.nodes.never_ready_confirmed_at == (
         {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
     )
 

@@ -116,6 +116,6 @@ CALLS = {
 def test_after_machine_hooks_need_a_new_round_if_another_update_has_followed_their_call(machine, run_state, again):
     record = succeeded("w-1", "w-1", is_in_place=True, departures_awaiting_hooks=(Departure("w-1"),))
     poll = make_poll(machine, W_2, W_3, run_state=run_state, **hooks())
-    (current,) = poll.run_state.rounds
+    (current,) = poll.run_state.hooks.rounds
     assert needs_new_hook_round(poll, record, current) is again
     assert not needs_new_hook_round(poll, replace(record, departures_awaiting_hooks=()), current)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from guards.core import readings
+from guards.core.checkpoint import with_values
 from guards.core.gate.conditions.removal_checks import reasons_not_to_skip, record_check_passes
 from guards.core.gate.replacements.checks import (
     ROUTINE_WAIT_KEY,
@@ -165,7 +166,7 @@ def test_run_records_when_a_health_check_last_passed_only_if_the_check_has_skip_
     earlier = (ago(900), ago(800))
     checks = {SKIPPABLE: passed, check("strict"): passed, check("restarted", skip_for_repair=True): FAILING}
     poll = make_poll(checks=checks, run_state={"check_passing_periods": {"ceph": earlier, "restarted": earlier}})
-    assert record_check_passes(poll) == replace(
+    assert record_check_passes(poll) == with_values(
         poll.run_state, check_passing_periods={"ceph": (ago(50), ago(20)), "restarted": earlier}
     )
 

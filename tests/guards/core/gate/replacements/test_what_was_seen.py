@@ -100,7 +100,7 @@ def test_hook_of_an_earlier_update_does_not_count_for_a_second_update_in_the_sam
         updated(1, in_place_update_message="running"), W_2, W_3, run_state=run_state, **stored, **polls.hooks()
     )
     assert [each.machine_name for each in open_replacements(poll)[0].departures_awaiting_hooks] == ["w-1"]
-    rounds = with_rounds(poll, Scope.WORKERS).run_state.rounds
+    rounds = with_rounds(poll, Scope.WORKERS).run_state.hooks.rounds
     assert [(each.number, each.is_finished) for each in rounds] == [(7, True), (8, False)]
 
 

@@ -55,7 +55,7 @@ from guards.core.workloads import (
 )
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Risk, safe_remedy
-from tests.support.core.builders import NOON, after
+from tests.support.core.builders import NOON, after, with_state
 from tests.support.gate.builders import opened, removal
 from tests.support.gate.polls import (
     SOAK,
@@ -398,8 +398,8 @@ def test_held_removal_does_not_keep_the_baseline_of_an_allowed_one_from_being_re
 @pytest.mark.parametrize("workers", ["old old+off new", "old old+deleting new"])
 def test_stall_alarm_is_raised_and_names_a_broken_workload_during_another_hold(workers):
     poll = compared(reading(lasted=86_400, regressions=(WEB,)), w=workers)
-    poll = with_wait_state(poll.with_run_state(held_since=NOON - timedelta(days=1)), Scope.WORKERS)
-    assert poll.run_state.waits == ()
+    poll = with_wait_state(with_state(poll, held_since=NOON - timedelta(days=1)), Scope.WORKERS)
+    assert poll.run_state.waiting.waits == ()
     (alarm,) = [alarm for alarm in wait_step_alarms(poll) if alarm.text.startswith("Held since")]
     assert WEB.text in alarm.text
     assert REVERT_COMMIT_REMEDY.text in alarm.text
@@ -411,7 +411,7 @@ def test_workload_that_a_wait_names_is_not_reported_twice():
 
 def printed_waivers(*names):
     regressions = tuple(Regression(name, "broken") for name in names)
-    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waits
+    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waiting.waits
     return re.findall(r"workload/[^\s,]+", str(wait.finding))
 
 
@@ -423,7 +423,7 @@ def test_waiver_covers_every_workload_of_the_hold():
 @pytest.mark.parametrize(("count", "ending"), [(5, "broken 4"), (7, "broken 4; and 2 more")])
 def test_wait_describes_five_workloads_and_counts_the_others(count, ending):
     regressions = tuple(Regression(f"shop/{number}", f"broken {number}") for number in range(count))
-    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waits
+    (wait,) = with_waits(compared(reading(regressions=regressions)), Scope.WORKERS).run_state.waiting.waits
     assert wait.reason.endswith(ending)
 
 

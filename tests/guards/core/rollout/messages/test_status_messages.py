@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from guards.core.advice.remedies.pause_commands import pause_commands
+from guards.core.checkpoint import with_values
 from guards.core.gate.machines.pauses import unpaused_rolling_pools
 from guards.core.model import Snapshot, Strategy
 from guards.core.observations import LifecycleStage, Milestone, Progress
@@ -24,6 +25,7 @@ from tests.support.core.builders import (
     deleting,
     down,
     machine,
+    make_run_state,
     old,
     parameters,
     pool,
@@ -128,11 +130,11 @@ def test_time_of_last_progress_is_tracked_separately_for_the_control_plane_and_t
     ):
         poll = Poll(replace(snapshot(), machines=seen, taken_at=after(second)), run_state, parameters())
         run_state = note_milestones(poll)
-        run_state = replace(run_state, last_polled_at=after(second))
-    assert run_state.milestones["uid-w-1"] == Milestone("w-1", WORKERS, LifecycleStage.READY, NOON)
+        run_state = with_values(run_state, last_polled_at=after(second))
+    assert run_state.progress.milestones["uid-w-1"] == Milestone("w-1", WORKERS, LifecycleStage.READY, NOON)
     assert [
         (each.at, each.description)
-        for each in (run_state.last_progress_by_scope[CP], run_state.last_progress_by_scope[WORKERS])
+        for each in (run_state.progress.last_progress_by_scope[CP], run_state.progress.last_progress_by_scope[WORKERS])
     ] == [
         (after(2), "cp-1 is gone, cp-4 created"),
         (after(1), "w-2 Ready"),
@@ -144,9 +146,11 @@ def test_restarted_pod_does_not_count_already_ready_machines_as_progress() -> No
     Ready ones.
     """
     known = Progress(after(-600), "w-3 Ready")
-    resumed = RunState(started_at=after(-900), last_progress_by_scope={CP: known, WORKERS: known})
+    resumed = make_run_state(started_at=after(-900), last_progress_by_scope={CP: known, WORKERS: known})
     seen = snapshot(down("w-1"), machine("w-2"), machine("w-3"))
-    found = note_milestones(Poll(seen, resumed, parameters())).last_progress_by_scope
+    found = note_milestones(Poll(seen, resumed, parameters())).progress.last_progress_by_scope
     assert found == {CP: known, WORKERS: Progress(NOON, "w-1 has a node")}
-    later = note_milestones(Poll(seen, replace(resumed, last_polled_at=after(-9)), parameters())).last_progress_by_scope
+    later = note_milestones(
+        Poll(seen, with_values(resumed, last_polled_at=after(-9)), parameters())
+    ).progress.last_progress_by_scope
     assert later[CP] == Progress(NOON, "cp-1 Ready, cp-2 Ready, cp-3 Ready")

@@ -21,7 +21,7 @@ from guards.core.run_state import Preparation
 from guards.core.verdict import Wait
 from guards.core.wording import commands
 from guards.shared.messages.remedies import CONTINUE_ROLLOUT_TEXT
-from tests.support.core.builders import NOON, WORKERS, after
+from tests.support.core.builders import NOON, WORKERS, after, with_state
 from tests.support.gate.faults import during, owing, prepared, replaced_by
 from tests.support.gate.polls import OLD, cases, make_poll, permit, record, with_machine
 from tests.support.hooks.polls import BEFORE, hooks, in_round
@@ -63,7 +63,7 @@ PERMITTED = {"cp": OLD, "permits": [permit("cp-1", revoked=5)]}
 def with_running_hooks(poll):
     state = in_round("w-1", hook_calls={BEFORE: ("prepare",)})
     workflow = replace(poll.run_state.workflow, rounds_status=state["workflow"].rounds_status)
-    return poll.with_run_state(rounds=state["rounds"], workflow=workflow)
+    return with_state(poll, rounds=state["rounds"], workflow=workflow)
 
 
 def assert_makes_way(poll, finding, rule):

@@ -12,8 +12,7 @@ from guards.core.observations import LifecycleStage, Milestone
 from guards.core.poll import Poll
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.rules.counts import count_budgets
-from guards.core.run_state import RunState
-from tests.support.core.builders import NOON, WORKERS, deleting, machine, old, pool, starting
+from tests.support.core.builders import NOON, WORKERS, deleting, machine, make_run_state, old, pool, starting
 from tests.support.gate.builders import (
     CP_2,
     CP_3,
@@ -88,8 +87,8 @@ def test_run_remembers_the_peak_machine_count_of_a_control_plane_of_an_unsupport
 ) -> None:
     poll = make_poll(deleting("cp-1"), CP_2, CP_3)
     seen = replace(poll.snapshot, control_plane_kind_error=unsupported)
-    run_state = RunState(started_at=poll.now, control_plane_size=before)
-    assert build_poll(run_state, seen, poll.parameters).run_state.control_plane_size == size
+    run_state = make_run_state(started_at=poll.now, control_plane_size=before)
+    assert build_poll(run_state, seen, poll.parameters).run_state.cluster.control_plane_size == size
 
 
 def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
@@ -98,4 +97,4 @@ def test_poll_leaves_out_a_worker_pool_that_is_exempt_from_the_gate() -> None:
 
 def test_run_state_records_replacement_machines_that_have_never_been_ready() -> None:
     poll = make_poll(starting("w-1"), W_2, W_3, records=[vacant(successor_name="w-1")])
-    assert advanced(poll).run_state.never_ready_confirmed_at == {"w-1": poll.now}
+    assert advanced(poll).run_state.nodes.never_ready_confirmed_at == {"w-1": poll.now}

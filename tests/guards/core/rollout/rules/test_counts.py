@@ -1,5 +1,6 @@
 """Tests of the machine counts behind each unavailability budget, and of how machine lists are formatted."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -92,7 +93,7 @@ def test_remediating_a_control_plane_machine_restarts_only_the_control_plane_tim
     rebooted = record_action_as_progress(run_state, CP, after(950), "our reboot of cp-1")
     assert decide(build_poll(run_state, later, told), CP).exit is Exit.TIMED_OUT
     assert decide(build_poll(rebooted, later, told), CP).exit is None
-    assert rebooted.last_progress_by_scope[WORKERS] == run_state.last_progress_by_scope[WORKERS]
+    assert rebooted.progress.last_progress_by_scope[WORKERS] == run_state.progress.last_progress_by_scope[WORKERS]
 
 
 def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(
@@ -105,9 +106,10 @@ def test_machines_are_counted_only_once_per_poll_for_each_unavailability_budget(
         counted.append(label)
         return count(label, *rest)
 
+    poll = build_poll(RunState(started_at=NOON), snapshot(down("w-1")), parameters())
     count = counts._count
     monkeypatch.setattr(counts, "_count", counting)
-    decide(build_poll(RunState(started_at=NOON), snapshot(down("w-1")), parameters()), CP)
+    decide(replace(poll), CP)
     assert counted == ["control-plane", "workers"]
 
 

@@ -31,6 +31,7 @@ from tests.support.core.builders import (
     WORKERS,
     deleting,
     machine,
+    make_run_state,
     old,
     parameters,
     pool,
@@ -198,7 +199,7 @@ def test_metric_of_remediation_actions_excludes_refused_actions_and_those_of_oth
     lease_state = LeaseState(
         (ACT, replace(ACT, state=ActionState.REFUSED)),
         saved_by_run_uid="uid-1",
-        run_state=RunState(NOON, replaced_count=2, peak_not_ready_count=1),
+        run_state=make_run_state(NOON, replaced_count=2, peak_not_ready_count=1),
     )
     assert collect_run_metrics(lease_state, "uid-1") == {"replaced": 2, "down": 1, "acts": 1}
     assert collect_run_metrics(lease_state, "uid-2") == {"replaced": 0, "down": 0, "acts": 0}

@@ -21,7 +21,7 @@ from guards.core.rollout.tracking.attention import (
 from guards.core.verdict import Verdict, Wait
 from guards.parameters import Scope
 from guards.shared.values import Ready
-from tests.support.core.builders import NOON, after, old, starting
+from tests.support.core.builders import NOON, after, old, starting, with_state
 from tests.support.gate.builders import CP_2, CP_3, ago, make_poll, soaking
 from tests.support.hooks.polls import in_round
 
@@ -150,11 +150,11 @@ UNREAD = Wait("check", "", key="linstor", is_failed_read=True)
 def pages(held_minutes: int, cause_minutes: int, *waits: Wait, **parameters: object) -> set[str]:
     """Return the IDs of the pages of a run whose first wait has lasted for `cause_minutes`."""
     poll = held(held_minutes, *waits)
-    causes = dict.fromkeys(compute_cause_since(poll), poll.run_state.held_since)
+    causes = dict.fromkeys(compute_cause_since(poll), poll.run_state.waiting.held_since)
     causes[next(iter(causes))] = ago(60 * cause_minutes)
     progress = {Scope.WORKERS: Progress(NOON, "")}
     poll = replace(poll, parameters=poll.parameters.model_copy(update=parameters))
-    poll = poll.with_run_state(cause_since=causes, last_progress_by_scope=progress)
+    poll = with_state(poll, cause_since=causes, last_progress_by_scope=progress)
     return {message.id for message in attention_messages(poll, Verdict(None, ""), Scope.WORKERS)}
 
 
@@ -175,7 +175,7 @@ def test_cause_that_arises_after_the_first_page_gets_its_own_once_it_has_lasted(
 
 def test_cause_keeps_its_time_only_while_it_lasts() -> None:
     (cause,) = compute_cause_since(held(10, FAILING, SOAK))
-    polls = (held(10, wait).with_run_state(cause_since={cause: EARLIER}) for wait in (FAILING, STABILIZING))
+    polls = (with_state(held(10, wait), cause_since={cause: EARLIER}) for wait in (FAILING, STABILIZING))
     assert [compute_cause_since(poll) for poll in polls] == [{cause: EARLIER}, {}]
 
 

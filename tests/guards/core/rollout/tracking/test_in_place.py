@@ -127,7 +127,7 @@ def test_updating_the_same_machine_for_each_new_commit_counts_as_progress() -> N
             run.see(replace(workers(now, state, *rest), pools=pools)).restart(now)
     assert {verdict.exit for verdict in run.verdicts} == {None}
     assert run.run_state is not None
-    assert (run.run_state.updated_in_place_count, run.run_state.replaced_count) == (1, 0)
+    assert (run.run_state.updates.updated_in_place_count, run.run_state.tally.replaced_count) == (1, 0)
 
 
 def test_run_times_out_if_the_same_machine_is_updated_in_place_again_and_again() -> None:
@@ -144,7 +144,7 @@ def test_machine_counts_as_updated_only_if_updated_during_this_run_and_ready_aga
     lost = down("w-3", update_changed_at=after(5))
     run = step().see(workers(0, old("w-1")), workers(9, updated("w-1", 5), updated("w-2", -HOUR), lost))
     assert run.run_state is not None
-    assert run.run_state.updated_in_place_count == 1
+    assert run.run_state.updates.updated_in_place_count == 1
 
 
 def test_failed_in_place_update_is_reported_immediately_and_again_when_the_step_times_out() -> None:

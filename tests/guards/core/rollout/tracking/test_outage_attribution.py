@@ -7,6 +7,7 @@ from datetime import datetime
 
 import pytest
 
+from guards.core.checkpoint import with_values
 from guards.core.model import Machine
 from guards.core.observations import Handover, LifecycleStage, Milestone, PollStreak
 from guards.core.poll import Poll, is_available
@@ -27,6 +28,7 @@ from tests.support.core.builders import (
     deleting,
     down,
     machine,
+    make_run_state,
     parameters,
     snapshot,
     stale,
@@ -34,26 +36,26 @@ from tests.support.core.builders import (
 )
 
 UID = "uid-w-1"
-DARK = RunState(started_at=after(-900), outage_since=after(-60), last_reachable_at=after(-60))
+DARK = make_run_state(started_at=after(-900), outage_since=after(-60), last_reachable_at=after(-60))
 """The run state after the workload API has been unreachable for a minute."""
-WELL = replace(DARK, last_known_ready_by_uid={UID: True})
+WELL = with_values(DARK, last_known_ready_by_uid={UID: True})
 """The run state during a workload API outage, in which the Workflow's current pod last saw worker w-1 available."""
-COMING_BACK = replace(DARK, reachable_streak=PollStreak(NOON, 1), unavailable_uids=frozenset({UID}))
+COMING_BACK = with_values(DARK, reachable_streak=PollStreak(NOON, 1), unavailable_uids=frozenset({UID}))
 
 
 def on_the_way(rank: LifecycleStage) -> RunState:
     """Return a run state in which connectivity is returning, and w-1 was starting at the last poll
     before the outage.
     """
-    return replace(COMING_BACK, milestones={UID: Milestone("w-1", WORKERS, rank, after(-120))})
+    return with_values(COMING_BACK, milestones={UID: Milestone("w-1", WORKERS, rank, after(-120))})
 
 
 @pytest.mark.parametrize(
     ("seen", "run_state", "explained"),
     [
         (stale("w-1"), WELL, True),
-        (stale("w-1"), replace(WELL, outage_since=None), False),
-        (stale("w-1"), replace(DARK, last_known_ready_by_uid={UID: False}), False),
+        (stale("w-1"), with_values(WELL, outage_since=None), False),
+        (stale("w-1"), with_values(DARK, last_known_ready_by_uid={UID: False}), False),
         (down("w-1"), WELL, False),
         (stale("w-1", deleting_since=NOON), WELL, False),
         (stale("w-1", in_place_update_message="kubelet"), WELL, False),
@@ -76,7 +78,7 @@ def test_machine_last_seen_healthy_does_not_count_as_down_while_an_api_outage_hi
 def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_its_status_is_updated(
     starting: str, reported: float | None, explained: bool
 ) -> None:
-    run_state = replace(DARK, handover=Handover("uid-w-9", starting, after(-90)))
+    run_state = with_values(DARK, handover=Handover("uid-w-9", starting, after(-90)))
     one = down("w-1", ready_since=None if reported is None else after(reported))
     assert is_explained_by_outage(one, run_state) is explained
 
@@ -86,9 +88,9 @@ def test_starting_machine_is_exempt_from_the_budget_during_an_api_outage_until_i
     [
         (after(-60), DARK, True),
         (after(-59), DARK, False),
-        (after(-60), replace(DARK, unavailable_uids=frozenset({UID})), False),
-        (after(-60), replace(DARK, last_reachable_at=None), True),
-        (after(-60), replace(DARK, last_reachable_at=None, has_lost_state=True), False),
+        (after(-60), with_values(DARK, unavailable_uids=frozenset({UID})), False),
+        (after(-60), with_values(DARK, last_reachable_at=None), True),
+        (after(-60), with_values(DARK, last_reachable_at=None, has_lost_state=True), False),
     ],
     ids=["there at the last good look", "newer", "was ill", "the run began in the dark", "nobody knows any more"],
 )
@@ -107,7 +109,7 @@ def test_machine_does_not_count_as_down_during_an_api_outage_if_it_was_available
         (stale("w-1", outdated_reasons=("version",)), on_the_way(LifecycleStage.HAS_A_NODE), False),
         (stale("w-1"), on_the_way(LifecycleStage.READY), False),
         (stale("w-1"), COMING_BACK, False),
-        (stale("w-1"), replace(on_the_way(LifecycleStage.HAS_A_NODE), reachable_streak=None), False),
+        (stale("w-1"), with_values(on_the_way(LifecycleStage.HAS_A_NODE), reachable_streak=None), False),
         (down("w-1"), on_the_way(LifecycleStage.HAS_A_NODE), False),
     ],
     ids=["starting", "just made", "newer", "outdated", "was Ready", "unknown", "still dark", "seen to be ill"],
@@ -138,7 +140,7 @@ def test_machine_with_a_stale_status_keeps_its_last_known_readiness(
 ) -> None:
     assert (
         counts_as_ready(
-            seen, Poll(snapshot(seen), replace(WELL, last_known_ready_by_uid={UID: was_ready}), parameters())
+            seen, Poll(snapshot(seen), with_values(WELL, last_known_ready_by_uid={UID: was_ready}), parameters())
         )
         is ready
     )
@@ -156,8 +158,8 @@ def test_api_outage_exempts_a_machine_from_the_budget_even_if_it_lacks_a_require
         (machine("w-1"), WELL, False),
         (down("w-1"), WELL, True),
         (stale("w-1"), WELL, False),
-        (stale("w-1"), replace(WELL, stale_since={UID: after(-61)}), False),
-        (stale("w-1"), replace(WELL, stale_since={UID: after(-61)}, outage_since=None), True),
+        (stale("w-1"), with_values(WELL, stale_since={UID: after(-61)}), False),
+        (stale("w-1"), with_values(WELL, stale_since={UID: after(-61)}, outage_since=None), True),
     ],
     ids=["well", "ill", "just out of sight", "out of sight with all others", "out of sight alone"],
 )
@@ -189,8 +191,8 @@ def test_machine_counts_as_unavailable_once_its_status_has_been_stale_for_a_minu
     """Recording the machine as unavailable keeps a later API outage from exempting it from the budget."""
     first, turned = snapshot(machine("w-1"), machine("w-2")), stale("w-1", is_connection_down=False)
     looks = [replace(snapshot(turned, machine("w-2")), taken_at=after(second)) for second in (10, 70, 71)]
-    assert UID not in taught([first, *looks[:2]]).unavailable_uids
-    assert UID in taught([first, looks[0], looks[2]]).unavailable_uids
+    assert UID not in taught([first, *looks[:2]]).connectivity.unavailable_uids
+    assert UID in taught([first, looks[0], looks[2]]).connectivity.unavailable_uids
 
 
 def test_workload_api_outage_counts_as_over_only_after_a_minute_of_uninterrupted_connectivity() -> None:
@@ -198,5 +200,5 @@ def test_workload_api_outage_counts_as_over_only_after_a_minute_of_uninterrupted
     away = [snapshot(at=after(second), cluster=dark) for second in (0, 50)]
     back = [snapshot(at=after(second)) for second in (10, 60, 119, 120)]
     looks = (away[0], back[0], away[1], *back[1:])
-    assert taught(looks[:-1]).outage_since == NOON
-    assert taught(looks).outage_since is None
+    assert taught(looks[:-1]).connectivity.outage_since == NOON
+    assert taught(looks).connectivity.outage_since is None

@@ -1,14 +1,13 @@
 """Tests that a workload API outage causes no false budget violation, and that stale status never counts as success."""
 
 import uuid
-from dataclasses import replace
 from itertools import permutations
 
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from guards.core.checkpoint import extract_persisted_state
+from guards.core.checkpoint import extract_persisted_state, with_values
 from guards.core.lease_state import LeaseState
 from guards.core.rollout.advance import build_poll
 from guards.core.rollout.preflight import preflight
@@ -193,7 +192,7 @@ def test_pod_restart_during_an_outage_fails_the_run_if_the_run_state_was_too_lar
     step = Step(scope=WORKERS).see(make_poll(0), make_poll(30, NAMES))
     assert step.run_state is not None
     many = frozenset(str(uuid.UUID(int=n)) for n in range(5000))
-    lease_state = LeaseState(run_state=extract_persisted_state(replace(step.run_state, unavailable_uids=many)))
+    lease_state = LeaseState(run_state=extract_persisted_state(with_values(step.run_state, unavailable_uids=many)))
     kept = {key: value for key, value in encode_lease_state(lease_state).items() if value is not None}
     step.run_state = parse_lease_state({"kind": "Lease", "metadata": {"annotations": kept}}).run_state
     step.restart(40).see(make_poll(40, NAMES))
