@@ -80,8 +80,8 @@ class OwnWorkflowReader:
             rounds_status=rounds_status,
         )
         if state == poll.run_state.workflow:
-            return poll  # a new Poll would lose the results that are cached for this one
-        return replace(poll, run_state=replace(poll.run_state, workflow=state))
+            return poll
+        return poll.with_run_state(workflow=state)
 
     def with_queued_runs(self, poll: Poll) -> Poll:
         """Return the poll with the runs that people have queued, if this run may have to make way for one."""

@@ -125,10 +125,8 @@ class LeaseSession:
         self._inherited_last_copies = frozenset()
         if not inherited_names:
             return run_state
-        return replace(
-            run_state,
-            damage=replace(run_state.damage, last_copy_names=run_state.damage.last_copy_names | inherited_names),
-        )
+        names = run_state.damage.last_copy_names | inherited_names
+        return replace(run_state, damage=replace(run_state.damage, last_copy_names=names))
 
     def _initial_state(self, first_snapshot: Snapshot) -> RunState:
         """Acquire the Lease, and resume the run state in it if it is this run's. Otherwise start a new one."""

@@ -67,7 +67,7 @@ def with_next_hosts(poll: Poll) -> Poll:
         # If a peer fails and the permit is revoked, the controller may still use it. Keep the earlier list of peers
         # then, so that the failure counts as a risk to the data.
         hosts[machine.server_name] = with_peers(poll, host) if machine in allowed else host
-    return poll.with_run_state(hosts=replace(poll.run_state.hosts, freed_hosts=hosts))
+    return _with_hosts(poll, hosts)
 
 
 def _hosts_out_of_service(poll: Poll) -> dict[str, FreedHost]:
@@ -127,7 +127,7 @@ def with_departures(poll: Poll) -> Poll:
     vacated = [host for host in hosts.values() if host.stage is not HostStage.IN_USE]
     for host in vacated[:-_MAX_TRACKED_HOSTS]:  # forget the oldest
         del hosts[host.server_name]
-    return poll.with_run_state(hosts=replace(poll.run_state.hosts, freed_hosts=hosts))
+    return _with_hosts(poll, hosts)
 
 
 def _update_from_machines(poll: Poll, hosts: Mapping[str, FreedHost]) -> dict[str, FreedHost]:
@@ -246,16 +246,20 @@ def with_servers(poll: Poll, servers: Mapping[str, ServerState]) -> Poll:
             hosts[host.server_name] = replace(host, reboot_blocked_reason="Sidero still reports it as in use")
         elif host.stage is HostStage.LEFT:
             hosts[host.server_name] = _advance_to_stage(poll, host, HostStage.RELEASED)
-    return poll.with_run_state(
-        hosts=replace(poll.run_state.hosts, freed_hosts=hosts),
-        progress=replace(poll.run_state.progress, last_progress_by_scope=progress),
-    )
+    poll = _with_hosts(poll, hosts)
+    if progress == poll.run_state.progress.last_progress_by_scope:
+        return poll
+    return poll.with_run_state(progress=replace(poll.run_state.progress, last_progress_by_scope=progress))
 
 
 def with_host(poll: Poll, host: FreedHost) -> Poll:
-    return poll.with_run_state(
-        hosts=replace(poll.run_state.hosts, freed_hosts={**poll.run_state.hosts.freed_hosts, host.server_name: host})
-    )
+    return _with_hosts(poll, {**poll.run_state.hosts.freed_hosts, host.server_name: host})
+
+
+def _with_hosts(poll: Poll, hosts: Mapping[str, FreedHost]) -> Poll:
+    if list(hosts.items()) == list(poll.run_state.hosts.freed_hosts.items()):  # their order is that of their age
+        return poll
+    return poll.with_run_state(hosts=replace(poll.run_state.hosts, freed_hosts=hosts))
 
 
 def _new_host_entry(poll: Poll, machine: Machine) -> FreedHost:

@@ -144,11 +144,8 @@ def with_drains(poll: Poll, drains: dict[str, Drain]) -> Poll:
             drain=drains[name],
             was_drained=True,
         )
-    return (
-        poll
-        if preparations == poll.run_state.hooks.preparations
-        else poll.with_run_state(hooks=replace(poll.run_state.hooks, preparations=preparations))
-    )
+    hooks = replace(poll.run_state.hooks, preparations=preparations)
+    return poll if hooks == poll.run_state.hooks else poll.with_run_state(hooks=hooks)
 
 
 def staying_nodes(poll: Poll) -> set[str]:

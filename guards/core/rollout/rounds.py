@@ -87,11 +87,9 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
     # A finished round is stored until Argo has started a later one.
     last_started_number = rounds_status.last_started_round_number
     rounds_to_store = [round_ for round_ in rounds if round_.number >= last_started_number or not round_.is_finished]
-    poll = poll.with_run_state(
-        hooks=replace(
-            poll.run_state.hooks, rounds=tuple(rounds_to_store[-_MAX_STORED_ROUNDS:]), have_rounds_ended=False
-        )
-    )
+    hooks = replace(poll.run_state.hooks, rounds=tuple(rounds_to_store[-_MAX_STORED_ROUNDS:]), have_rounds_ended=False)
+    if hooks != poll.run_state.hooks:
+        poll = poll.with_run_state(hooks=hooks)
     return with_preparations(poll)
 
 

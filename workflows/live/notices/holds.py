@@ -109,7 +109,9 @@ def _unreported_preconditions(poll: Poll, pool_plans: Iterable[PoolGatePlan]) ->
     pool_waits: set[Wait] = set()
     for pool_plan in pool_plans:
         pool_waits.update(pool_plan.waits)
-    return [wait.finding for wait in poll.run_state.waits if is_precondition_wait(wait) and wait not in pool_waits]
+    return [
+        wait.finding for wait in poll.run_state.waiting.waits if is_precondition_wait(wait) and wait not in pool_waits
+    ]
 
 
 def _finding_notice(situation: Situation, finding: Finding) -> Finding:
@@ -138,7 +140,7 @@ def build_wait_warning(poll: Poll, finding: Finding) -> Finding | None:
     warning = replace(finding, level=Level.WARNING, remedies=remedies_for_wait(poll, wait))
     if is_precondition_wait(wait):
         return warning
-    return replace(warning, since=poll.run_state.held_since, impact="A run waits without a timeout.")
+    return replace(warning, since=poll.run_state.waiting.held_since, impact="A run waits without a timeout.")
 
 
 def _needs_attention(poll: Poll, wait: Wait) -> bool:
@@ -165,7 +167,7 @@ def _is_failing_after_new_commit(poll: Poll, wait: Wait) -> bool:
 
 
 def _find_wait_to_warn_of(poll: Poll, finding: Finding) -> Wait | None:
-    for wait in poll.run_state.waits:
+    for wait in poll.run_state.waiting.waits:
         is_reported = (wait.rule, wait.pool, wait.key) == (finding.rule, finding.subject, finding.key)
         if is_reported and _can_get_warning(wait):
             return wait
@@ -182,7 +184,7 @@ def _can_get_warning(wait: Wait) -> bool:
 def deadlock_notices(situation: Situation) -> Iterator[Finding]:
     """Warn of the deadlock that the active run reports, or that a new run would."""
     poll = situation.poll
-    reported_deadlocks = [wait for wait in poll.run_state.waits if wait.rule == "deadlock"]
+    reported_deadlocks = [wait for wait in poll.run_state.waiting.waits if wait.rule == "deadlock"]
     if reported_deadlocks:
         reason = reported_deadlocks[0].reason
     elif situation.active_run is None and _would_deadlock(situation):

@@ -152,7 +152,7 @@ def list_unfinished_steps(situation: Situation) -> list[str]:
 def _unused_preparations(situation: Situation) -> Iterable[str]:
     staying_names = {machine.name for machine in situation.poll.snapshot.machines if not is_departing(machine)}
     run_state = situation.lease_state.run_state
-    preparations = run_state.preparations if run_state else {}
+    preparations = run_state.hooks.preparations if run_state else {}
     return describe_unused_preparations({name: each for name, each in preparations.items() if name in staying_names})
 
 

@@ -147,12 +147,9 @@ def _unconfirmed_records(poll: Poll) -> list[Replacement]:
 def record_damage(poll: Poll) -> RunState:
     """Record the possible last copies, and the damage of a repair run. A machine that recovers is forgotten."""
     repair_target_uids = remaining_damaged_uids(poll) if poll.is_repairing else None
-    return replace(
-        poll.run_state,
-        damage=replace(
-            poll.run_state.damage, repair_target_uids=repair_target_uids, last_copy_names=_last_copies_to_keep(poll)
-        ),
-    )
+    kept_names = _last_copies_to_keep(poll)
+    damage = replace(poll.run_state.damage, repair_target_uids=repair_target_uids, last_copy_names=kept_names)
+    return replace(poll.run_state, damage=damage)
 
 
 def _last_copies_to_keep(poll: Poll) -> frozenset[str]:

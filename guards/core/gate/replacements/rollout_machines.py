@@ -8,6 +8,8 @@ breaks. A commit then outdates w-4, which is thus *released*. Had that commit fo
 have begun a further rollout, in which w-4 is old.
 """
 
+from dataclasses import replace
+
 from guards.core.gate.machines.outdated import pending_topology_change
 from guards.core.gate.machines.roster import pool_key_of
 from guards.core.gate.machines.tracking import tracked_records
@@ -29,7 +31,6 @@ from guards.core.wording.phrases import join_truncated
 from guards.core.workloads import ClusterBaseline, ComparisonReading
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Remedy, safe_remedy
-from guards.shared.speed import replace
 from guards.shared.versions import scan_version
 
 REVERT_COMMIT_REMEDY = safe_remedy(

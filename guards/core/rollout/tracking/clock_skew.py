@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from guards.core.model import Machine
 from guards.core.observations import ClockRecord, extend_streak
 from guards.core.poll import Poll, is_ready
-from guards.core.run_state import RunState
+from guards.core.run_state import ClockState, RunState
 
 _MAX_CLOCK_DRIFT = timedelta(seconds=30)
 """How much the offset between the API server's clock and the pod's may change between polls.
@@ -33,23 +33,25 @@ _MAX_STORED_BOOTS = 8  # the hosts whose boot time is remembered
 
 def note_clock(poll: Poll) -> RunState:
     """Update the run state with the API server's clock offset and any jump detected at this poll."""
-    run_state = poll.run_state
-    is_first_poll = run_state.clock.server_clock_offset is None
+    return replace(poll.run_state, clock=_updated_clock(poll))
+
+
+def _updated_clock(poll: Poll) -> ClockState:
+    clock = poll.run_state.clock
+    is_first_poll = clock.server_clock_offset is None
     jump = _measure_jump(poll)
 
     if abs(jump) > _MAX_CLOCK_DRIFT:
         return _record_jump(poll, jump)
     if is_first_poll:
         return _initialize_clock(poll)
-    if run_state.clock.clock_unstable_since is None:
-        return run_state
+    if clock.clock_unstable_since is None:
+        return clock
 
-    stable_polls = extend_streak(run_state.clock.stable_clock_streak, poll.now)
+    stable_polls = extend_streak(clock.stable_clock_streak, poll.now)
     if stable_polls.has_lasted(poll.now, _STABLE_CLOCK_POLLS, _STABLE_CLOCK_PERIOD):
-        return replace(
-            run_state, clock=replace(run_state.clock, stable_clock_streak=stable_polls, clock_unstable_since=None)
-        )
-    return replace(run_state, clock=replace(run_state.clock, stable_clock_streak=stable_polls))
+        return replace(clock, stable_clock_streak=stable_polls, clock_unstable_since=None)
+    return replace(clock, stable_clock_streak=stable_polls)
 
 
 def _measure_jump(poll: Poll) -> timedelta:
@@ -79,45 +81,34 @@ def _jump_since_earlier_pod(poll: Poll) -> timedelta:
     return booted_at - recorded[boot.id]
 
 
-def _record_jump(poll: Poll, jump: timedelta) -> RunState:
-    """Return the run state after a jump. `jump` is negative if the clock was set back."""
-    run_state = poll.run_state
+def _record_jump(poll: Poll, jump: timedelta) -> ClockState:
+    """Return the clock's state after a jump. `jump` is negative if the clock was set back."""
+    clock = poll.run_state.clock
     snapshot = poll.snapshot
 
     earlier_set_back = timedelta(0)
-    if run_state.clock.clock_unstable_since:
+    if clock.clock_unstable_since:
         # Jumps add up until the clock is stable again, so a jump forward cancels an earlier jump back.
-        earlier_set_back = run_state.clock.clock_record.set_back_duration
+        earlier_set_back = clock.clock_record.set_back_duration
     set_back = max(earlier_set_back - jump, timedelta(0))
     boots = _with_this_boot(poll, earlier_boots={})  # the jump has invalidated the earlier times
-    clock = ClockRecord(boot_times_by_id=boots, jumped_at=snapshot.server_time, set_back_duration=set_back)
-    since = run_state.clock.clock_unstable_since or poll.now
-    return replace(
-        run_state,
-        clock=replace(
-            run_state.clock,
-            server_clock_offset=snapshot.server_clock_offset,
-            last_clock_jump_at=poll.now,
-            clock_unstable_since=since,
-            stable_clock_streak=None,
-            clock_record=clock,
-        ),
+    return ClockState(
+        server_clock_offset=snapshot.server_clock_offset,
+        last_clock_jump_at=poll.now,
+        clock_unstable_since=clock.clock_unstable_since or poll.now,
+        clock_record=ClockRecord(boot_times_by_id=boots, jumped_at=snapshot.server_time, set_back_duration=set_back),
     )
 
 
-def _initialize_clock(poll: Poll) -> RunState:
+def _initialize_clock(poll: Poll) -> ClockState:
     """Record the clock's offset at a pod's first poll."""
-    run_state = poll.run_state
-    boots = _with_this_boot(poll, run_state.clock.clock_record.boot_times_by_id)
-    clock = replace(run_state.clock.clock_record, boot_times_by_id=boots)
+    clock = poll.run_state.clock
+    boots = _with_this_boot(poll, clock.clock_record.boot_times_by_id)
     return replace(
-        run_state,
-        clock=replace(
-            run_state.clock,
-            server_clock_offset=poll.snapshot.server_clock_offset,
-            last_clock_jump_at=_last_jump_on_pod_clock(poll),
-            clock_record=clock,
-        ),
+        clock,
+        server_clock_offset=poll.snapshot.server_clock_offset,
+        last_clock_jump_at=_last_jump_on_pod_clock(poll),
+        clock_record=replace(clock.clock_record, boot_times_by_id=boots),
     )
 
 

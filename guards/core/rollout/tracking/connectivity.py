@@ -184,29 +184,21 @@ def note_stale_machines(poll: Poll) -> RunState:
 
 def note_outage(poll: Poll) -> RunState:
     """Record the start or the end of an outage. It ends after `RECOVERY_PERIOD` without interruption."""
-    run_state = poll.run_state
-    now = poll.now
+    state = poll.run_state.connectivity
     if is_cluster_unreachable(poll.snapshot):
-        return replace(
-            run_state,
-            connectivity=replace(
-                run_state.connectivity, outage_since=run_state.connectivity.outage_since or now, reachable_streak=None
-            ),
-        )
-    if run_state.connectivity.outage_since is None:
-        return run_state
-
-    reachable_polls = extend_streak(run_state.connectivity.reachable_streak, now)
-    if now - reachable_polls.since >= RECOVERY_PERIOD:
-        return replace(
-            run_state, connectivity=replace(run_state.connectivity, outage_since=None, reachable_streak=reachable_polls)
-        )
-    return replace(run_state, connectivity=replace(run_state.connectivity, reachable_streak=reachable_polls))
+        state = replace(state, outage_since=state.outage_since or poll.now, reachable_streak=None)
+    elif state.outage_since is None:
+        return poll.run_state
+    else:
+        reachable_polls = extend_streak(state.reachable_streak, poll.now)
+        state = replace(state, reachable_streak=reachable_polls)
+        if poll.now - reachable_polls.since >= RECOVERY_PERIOD:
+            state = replace(state, outage_since=None)
+    return replace(poll.run_state, connectivity=state)
 
 
 def note_last_known_state(poll: Poll) -> RunState:
     """Record each machine's last known readiness and availability. Call this after `note_outage`."""
-    run_state = poll.run_state
     not_available = find_unavailable_machines(poll.snapshot)
     readiness = dict.fromkeys(find_available_uids(poll.snapshot), True)
     readiness.update(_last_known_readiness(not_available, poll))
@@ -217,16 +209,11 @@ def note_last_known_state(poll: Poll) -> RunState:
         if machine.scope in watched_scopes and not _is_or_was_available(machine, poll):
             down_uids.add(machine.uid)
 
-    if run_state.connectivity.outage_since is None:
-        run_state = replace(
-            run_state, connectivity=replace(run_state.connectivity, last_reachable_at=poll.snapshot.server_time)
-        )
-    return replace(
-        run_state,
-        connectivity=replace(
-            run_state.connectivity, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids)
-        ),
-    )
+    state = poll.run_state.connectivity
+    if state.outage_since is None:
+        state = replace(state, last_reachable_at=poll.snapshot.server_time)
+    state = replace(state, last_known_ready_by_uid=readiness, unavailable_uids=frozenset(down_uids))
+    return replace(poll.run_state, connectivity=state)
 
 
 def _last_known_readiness(machines: Iterable[Machine], poll: Poll) -> Iterator[tuple[str, bool]]:

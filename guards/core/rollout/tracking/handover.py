@@ -20,7 +20,7 @@ from guards.core.model import Machine
 from guards.core.observations import Handover
 from guards.core.poll import Poll, is_ready, timestamp_age
 from guards.core.rollout.tracking.connectivity import counts_as_down, is_cluster_unreachable
-from guards.core.run_state import RunState
+from guards.core.run_state import HandoverState, RunState
 from guards.parameters import Scope
 
 _ALREADY_GONE = ""  # `Handover.deleting_uid` if the old machine was gone before the handover was noticed
@@ -31,14 +31,10 @@ def note_handover(poll: Poll) -> RunState:
     if Scope.CONTROL_PLANE not in poll.scopes and not poll.snapshot.pools_in_scope(Scope.CONTROL_PLANE):
         return poll.run_state
 
-    run_state = replace(
-        poll.run_state,
-        handovers=replace(
-            poll.run_state.handovers, ever_ready_uids=_members_seen_ready(poll), handover=_ongoing_handover(poll)
-        ),
-    )
-    handover = _detect_handover(replace(poll, run_state=run_state))
-    return replace(run_state, handovers=replace(run_state.handovers, handover=handover)) if handover else run_state
+    state = HandoverState(handover=_ongoing_handover(poll), ever_ready_uids=_members_seen_ready(poll))
+    if handover := _detect_handover(poll.with_run_state(handovers=state)):
+        state = replace(state, handover=handover)
+    return replace(poll.run_state, handovers=state)
 
 
 def tolerated_starting_machine(poll: Poll) -> Machine | None:

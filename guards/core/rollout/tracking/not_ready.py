@@ -36,12 +36,7 @@ def note_down_since(poll: Poll) -> RunState:
             down_since[machine.uid] = previous_down_since.get(machine.uid, poll.now)
 
     # Whether a machine answers the Talos API matters only while it is down.
-    talos_outages = poll.run_state.failures.talos_unreachable_since
-    return replace(
-        poll.run_state,
-        failures=replace(
-            poll.run_state.failures,
-            down_since=down_since | unknown_down_since,
-            talos_unreachable_since={uid: since for uid, since in talos_outages.items() if uid in down_since},
-        ),
-    )
+    failures = poll.run_state.failures
+    talos_outages = {uid: since for uid, since in failures.talos_unreachable_since.items() if uid in down_since}
+    failures = replace(failures, down_since=down_since | unknown_down_since, talos_unreachable_since=talos_outages)
+    return replace(poll.run_state, failures=failures)

@@ -52,9 +52,8 @@ def with_preparations(poll: Poll) -> Poll:
             preparations[machine_name] = _update_hold(poll, machine_name, preparation)
 
     suspected_hooks = _find_suspected_hooks(poll, preparations)
-    return poll.with_run_state(
-        hooks=replace(poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
-    )
+    hooks = replace(poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
+    return poll if hooks == poll.run_state.hooks else poll.with_run_state(hooks=hooks)
 
 
 def _new_preparations(poll: Poll) -> Iterator[tuple[str, Preparation]]:
@@ -147,12 +146,8 @@ def note_preparation_delays(poll: Poll) -> RunState:
             held_duration = preparation.held_duration + (now - start)
             preparations[machine_name] = replace(preparation, held_duration=held_duration, hold_measured_since=now)
 
-    return replace(
-        poll.run_state,
-        hooks=replace(
-            poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=_remaining_suspects(poll)
-        ),
-    )
+    hooks = replace(poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=_remaining_suspects(poll))
+    return replace(poll.run_state, hooks=hooks)
 
 
 def preparation_poll_interval(poll: Poll) -> timedelta:

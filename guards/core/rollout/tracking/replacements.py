@@ -16,7 +16,7 @@ from guards.core.lease_state import ReplacementDurations
 from guards.core.model import Machine, Pool
 from guards.core.poll import Poll, is_ready, may_be_starting
 from guards.core.rollout.tracking.completion import describe_unfinished
-from guards.core.run_state import RunState
+from guards.core.run_state import RunState, Tally
 from guards.shared.values import Ready
 
 MAX_STORED_POOLS = 50  # in the Lease; the most recently rolled out are kept
@@ -28,16 +28,15 @@ def note_replacements(poll: Poll) -> RunState:
     At the first poll, also record each pool's size and the machines that are already starting.
     """
     if not poll.run_state.tally.initial_replicas_by_pool:
-        poll = replace(poll, run_state=_note_initial_state(poll))
+        poll = poll.with_run_state(tally=_initial_tally(poll))
 
     replaced = sum(_count_replaced(pool, poll) for pool in poll.pools)
-    return replace(
-        poll.run_state,
-        tally=replace(poll.run_state.tally, replaced_count=max(poll.run_state.tally.replaced_count, replaced)),
-    )
+    if replaced <= poll.run_state.tally.replaced_count:
+        return poll.run_state
+    return replace(poll.run_state, tally=replace(poll.run_state.tally, replaced_count=replaced))
 
 
-def _note_initial_state(poll: Poll) -> RunState:
+def _initial_tally(poll: Poll) -> Tally:
     replicas_by_pool = {pool.uid: pool.replicas for pool in poll.pools}
     starting_uids = set()
     for machine in poll.machines:
@@ -47,13 +46,10 @@ def _note_initial_state(poll: Poll) -> RunState:
             starting_uids.add(machine.uid)
     records = gate_of(poll.snapshot).records
     return replace(
-        poll.run_state,
-        tally=replace(
-            poll.run_state.tally,
-            initial_replicas_by_pool=replicas_by_pool,
-            initially_starting_uids=frozenset(starting_uids),
-            has_inherited_work=bool(records.replacements or records.cluster_baseline),
-        ),
+        poll.run_state.tally,
+        initial_replicas_by_pool=replicas_by_pool,
+        initially_starting_uids=frozenset(starting_uids),
+        has_inherited_work=bool(records.replacements or records.cluster_baseline),
     )
 
 

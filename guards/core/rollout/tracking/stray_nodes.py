@@ -23,12 +23,8 @@ def note_node_owners(poll: Poll) -> RunState:
     if poll.snapshot.heartbeats is None:
         return poll.run_state
     recent = {name: at for name, at in poll.run_state.nodes.node_owned_at.items() if poll.now - at < SETTLE_TIME}
-    return replace(
-        poll.run_state,
-        nodes=replace(
-            poll.run_state.nodes, node_owned_at=recent | dict.fromkeys(_owned_node_names(poll.snapshot), poll.now)
-        ),
-    )
+    owned_at = recent | dict.fromkeys(_owned_node_names(poll.snapshot), poll.now)
+    return replace(poll.run_state, nodes=replace(poll.run_state.nodes, node_owned_at=owned_at))
 
 
 def find_stray_nodes(poll: Poll) -> list[str]:

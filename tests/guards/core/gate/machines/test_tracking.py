@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from guards.core.gate.machines.tracking import never_ready_successors, tracked_records, with_watched_successors
+from guards.core.gate.machines.tracking import never_ready_successors, tracked_records, watch_successors
 from guards.core.model import Machine, MachineSet
 from guards.core.permits import MACHINE_SET, Permit
 from guards.core.poll import Poll
@@ -318,9 +318,7 @@ def test_poll_with_an_unknown_node_status_is_no_proof_that_a_new_machine_was_nev
     successor: Machine, before: str, seconds: int | None
 ) -> None:
     poll = make_poll(successor, W_2, W_3, records=[NEW], **watched(5, before))
-    assert with_watched_successors(poll).run_state.nodes.never_ready_confirmed_at == (
-        {} if seconds is None else {"w-1": ago(seconds) - AHEAD}
-    )
+    assert watch_successors(poll).never_ready_confirmed_at == ({} if seconds is None else {"w-1": ago(seconds) - AHEAD})
 
 
 def test_deleting_machine_that_has_lost_its_owner_is_not_recorded_as_gone_while_it_still_exists() -> None:
