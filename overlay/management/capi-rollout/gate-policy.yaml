@@ -152,7 +152,7 @@ spec:
       : size(variables.clock) > 0 ? ' Its permit has expired.' : ' The object has no managedFields, so the expiry of its permit cannot be checked.'
   - name: held
     expression: |-
-      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      // With protect: true, a scale-down of this MachineDeployment needs a permit.
       [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
         variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
           .exists(name, name in held || '*' in held && !(('!' + name) in held)))
@@ -469,7 +469,7 @@ spec:
       || request.userInfo.username in ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:serviceaccount:kube-system:namespace-controller']
   - name: held
     expression: |-
-      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      // With protect: true, a scale-down of this MachineDeployment needs a permit.
       [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
         variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
           .exists(name, name in held || '*' in held && !(('!' + name) in held)))
@@ -480,7 +480,7 @@ spec:
       // A held scale-down removes no more machines than a run can permit in one write.
       request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
       || variables.machines - variables.after <= variables.step || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: true). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A scale-down removes no more machines than the budget allows.
@@ -604,7 +604,7 @@ spec:
       oldObject.?status.?replicas.orValue(variables.before)
   - name: held
     expression: |-
-      // With protect: strict, a scale-down of this MachineDeployment needs a permit.
+      // With protect: true, a scale-down of this MachineDeployment needs a permit.
       [params.metadata.?annotations[?'capi-rollout/held-pools'].orValue('').split(',')].exists(held,
         variables.pools.filter(pool, pool.startsWith('MachineDeployment/')).map(pool, pool.split('/')[1])
           .exists(name, name in held || '*' in held && !(('!' + name) in held)))
@@ -615,7 +615,7 @@ spec:
       // A held scale-down removes no more machines than a run can permit in one write.
       request.operation != 'UPDATE' || variables.after >= variables.before || !variables.held
       || variables.machines - variables.after <= variables.step || variables.open
-    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: strict). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
+    messageExpression: "'protected by capi-rollout: ' + string(variables.pools[0].replace('/', ' ')) + ' has ' + string(variables.machines) + ' machines, and scaling it to ' + string(variables.after) + ' removes more than ' + string(variables.step) + ' at once (protect: true). Scale down in steps, and after each one let a run remove its machines (capi-rollout submit --scope workers --cluster ' + string(variables.cluster) + ' --cluster-namespace default --namespace argo). An override also lets the pool roll out without permits, until it expires. To allow it: capi-rollout gate open --pool ' + string(variables.pools[0].split('/')[1]) + ' --cluster ' + string(variables.cluster) + ' --cluster-namespace default --reason intended --namespace argo'"
     reason: Forbidden
   - expression: |-
       // A scale-down removes no more machines than the budget allows.
