@@ -26,7 +26,6 @@ from guards.core.verdict import Finding, Wait
 from guards.exits import Exit
 from guards.parameters import SCOPES, BudgetScope, Scope
 from guards.shared.messages import sentences
-from guards.shared.messages.sentences import format_with_rule
 from guards.shared.messages.text import printable
 from guards.shared.values import Ready
 from workflows.live.known_waits import predict_waits
@@ -86,7 +85,7 @@ def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequenc
     """Yield every reason for which a run would not permit these removals now."""
     poll = situation.poll
     if loss := find_lost_quorum(poll):
-        yield format_with_rule(loss.finding)
+        yield sentences.format_with_rule(loss.finding)
 
     findings: list[Finding] = []
     for removal in removals:
@@ -97,7 +96,7 @@ def overridden_rule_warnings(situation: Situation, pool: Pool, removals: Sequenc
     reasons = [sentences.format_with_rule(finding) for finding in findings if finding.rule not in _GATE_STATE_RULES]
     failure = last_failure(situation)
     if failure and failure.exit != Exit.INTERRUPTED:
-        reasons += [f"run {failure.run_name} failed: {cause}" for cause in failure.cause_messages]
+        reasons += [f"run {failure.run_name} failed: {sentences.format_with_rule(cause)}" for cause in failure.causes]
 
     for reason in dict.fromkeys(reasons):
         yield f"a run would not permit this: {printable(reason, _MAX_REASON_CHARS)}"

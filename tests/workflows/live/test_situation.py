@@ -111,7 +111,7 @@ def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_u
     faults.cut_workload_api(simulation)
     simulation.advance(90)
     paragraph, commands = explain_situation(reader(simulation).poll())
-    assert paragraph.startswith("Cluster API cannot reach workload cluster homelab.\n")
+    assert paragraph.startswith("Cluster API cannot reach workload cluster homelab: Remote connection probe failed")
     assert "[G4]" in paragraph
     assert "quorum" not in paragraph
     assert commands == ("kubectl -n default describe clusters.cluster.x-k8s.io homelab",)

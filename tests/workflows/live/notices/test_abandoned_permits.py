@@ -32,4 +32,4 @@ def test_operator_is_told_to_revoke_a_usable_permit_and_that_a_hold_does_not_sto
     )  # fmt: skip
     (found,) = abandoned_permit_notices(SimpleNamespace(active_run=None, poll=poll))
     assert found.commands == ("capi-rollout gate close --cluster homelab",)
-    assert "hold annotation" in " ".join(found.details)
+    assert "hold annotation" in found.impact

@@ -31,4 +31,4 @@ def test_machine_with_the_failed_copies_is_offered(workers, failed, advised, mon
     monkeypatch.setattr(storage.WorkloadCluster, "session", lambda *_: nullcontext())
     monkeypatch.setattr(storage, "copies_of", lambda *_: report)
     (notice,) = storage.missing_copy_notices(None, Situation(poll, LeaseState(), None, None, "argo", (), ()))
-    assert [run.replaced_machine for run in notice.runs] == advised
+    assert [remedy.run.replaced_machine for remedy in notice.remedies if remedy.run] == advised
