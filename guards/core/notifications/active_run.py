@@ -10,6 +10,7 @@ make the run fail or time out. A waiting run only reports them, because no machi
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from datetime import datetime
 
 from guards.core.advice.diagnoses.deletions import find_stuck_deletions
 from guards.core.advice.diagnoses.freed_hosts import urgent_spare_host_findings
@@ -34,13 +35,15 @@ from guards.core.notifications.message import (
     urgent_message,
     with_pause_commands,
 )
+from guards.core.observations import Progress
 from guards.core.poll import Poll, may_be_starting
 from guards.core.rollout.messages.named_machine import describe_replacement
 from guards.core.rollout.messages.status import describe_changes
 from guards.core.rollout.rules.budget import find_budget_violations
 from guards.core.rollout.rules.counts import spare_worker_uids
-from guards.core.rollout.rules.down_machines import check_budget_left
+from guards.core.rollout.rules.down_machines import check_budget_left, down_machine_findings
 from guards.core.rollout.rules.requirements import check_not_paused
+from guards.core.rollout.rules.timeouts import stall_finding
 from guards.core.rollout.tracking.attention import (
     BLOCKED_CAUSE,
     REMINDER_INTERVAL,
@@ -53,14 +56,13 @@ from guards.core.rollout.tracking.attention import (
     overdue_waits,
     pages_separately,
 )
-from guards.core.rollout.tracking.completion import summarize_unavailable
+from guards.core.rollout.tracking.completion import describe_work_left
 from guards.core.rollout.tracking.progress import last_progress_if_stalled
 from guards.core.rounds import describe_suspected_hooks
-from guards.core.verdict import Finding, Verdict, Wait, collect_remedies, prepend_remedies
+from guards.core.verdict import Finding, Verdict, Wait, prepend_remedies
 from guards.core.wording import commands
-from guards.core.wording.phrases import join_truncated, with_causes
+from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
-from guards.shared.durations import format_duration
 from guards.shared.messages.rules import look_up_rule
 from guards.shared.naming import WAIT_OVERDUE_AFTER
 from guards.shared.runs import RunKind
@@ -75,7 +77,9 @@ def current_notifications(
     yield from _wait_messages(poll, verdict)
     yield from attention_messages(poll, verdict, scope)
     if any(wait.suspends or wait.rule == "suspended" for wait in poll.run_state.waiting.waits):
-        yield from _down_alarms(poll, _down_machines(poll))  # this pod may go on polling in place of the `wait` step
+        yield from _outage_alarms(
+            poll, _down_machines(poll), []
+        )  # this pod may go on polling in place of the `wait` step
 
 
 def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
@@ -158,12 +162,11 @@ def attention_messages(poll: Poll, verdict: Verdict, scope: Scope) -> Iterator[M
         yield urgent_message(poll, f"{finding.rule} {finding.key}", finding)
 
     if poll.blocking_pauses:
-        text = f"Paused: {join_truncated(poll.blocking_pauses)}. No machine is replaced until it is resumed"
         event = NotificationEvent.HELD if are_all_available(poll) else NotificationEvent.WAITING
-        pause = Finding(rule="", text=text, remedies=collect_remedies(check_not_paused(poll)))
-        yield build_message(poll.parameters, poll.now, event, pause, key=f"paused {last_progress.description}")
+        key = f"paused {last_progress.description}"
+        yield build_message(poll.parameters, poll.now, event, *check_not_paused(poll), key=key)
     elif stalled := last_progress_if_stalled(poll, scope):
-        yield _stall_message(poll, verdict, last_event=stalled.description)
+        yield _stall_message(poll, verdict, scope, stalled)
 
 
 def _workers_violation_messages(poll: Poll) -> Iterator[Message]:
@@ -238,15 +241,15 @@ def _certificate_messages(poll: Poll) -> Iterator[Message]:
     yield urgent_message(poll, f"certificates {rotation.is_late} {days}", finding)
 
 
-def _stall_message(poll: Poll, verdict: Verdict, last_event: str) -> Message:
-    """Return the alert for a rollout that has made no progress since `last_event`, such as "w-1 is gone"."""
+def _stall_message(poll: Poll, verdict: Verdict, scope: Scope, last: Progress) -> Message:
+    """Return the alert for a rollout that has made no progress for `stuckAfter`. Its timeout has the same cause."""
+    remaining = describe_work_left(poll, poll.scopes_up_to(scope))
+    stalled = stall_finding(poll, scope, remaining, progress=last, limit=poll.parameters.stuck_after)
     suspected_hooks = dict.fromkeys(poll.run_state.hooks.suspected_hooks_by_wait.values())
-    causes = "".join(f"; {describe_suspected_hooks(hooks)}" for hooks in suspected_hooks)
-    lead = f"No progress for {format_duration(poll.parameters.stuck_after)} (last: {last_event}{causes})."
-
-    suggestions = (*suggest_remedies(poll, active=True), commands.inspect_machines_remedy(poll))
-    state = Finding(rule="", text=verdict.message, remedies=suggestions, summary=summarize_unavailable(poll.machines))
-    return urgent_message(poll, f"stuck {last_event}", state, *verdict.findings, lead=lead)
+    suspicions = [Finding(rule="", text=describe_suspected_hooks(hooks)) for hooks in suspected_hooks]
+    remedies = (*suggest_remedies(poll, active=True), commands.inspect_machines_remedy(poll))
+    causes = prepend_remedies(remedies, [stalled, *suspicions, *verdict.findings])
+    return urgent_message(poll, f"stuck {last.description}", *causes)
 
 
 def _describe_held_since(poll: Poll) -> str:
@@ -256,12 +259,9 @@ def _describe_held_since(poll: Poll) -> str:
 def wait_step_alarms(poll: Poll) -> Iterator[Message]:
     """Yield the alarms of the `wait` step that apply at this poll."""
     down = _down_machines(poll)
-    yield from _down_alarms(poll, down)
-
-    # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
     budget_violations = list(find_budget_violations(poll))
-    if budget_violations and (down or poll.snapshot.is_full_read):
-        yield _budget_alarm(poll, budget_violations, down)
+    # If no machine is down, a cached pool may merely have outdated `replicas`, so wait for freshly listed objects.
+    yield from _outage_alarms(poll, down, budget_violations if down or poll.snapshot.is_full_read else [])
 
     is_deliberate = is_halted(poll) and are_all_available(poll)
     if not poll.run_state.waiting.waits and held_duration(poll) >= WAIT_OVERDUE_AFTER and not is_deliberate:
@@ -275,22 +275,25 @@ def _down_machines(poll: Poll) -> list[Machine]:
     return [machine for machine in machines if is_down(machine, poll) and _should_be_up(machine, poll)]
 
 
-def _down_alarms(poll: Poll, down: list[Machine]) -> Iterator[Message]:
-    """Yield an alarm for each of these machines that no operator has marked for maintenance."""
+def _outage_alarms(poll: Poll, down: list[Machine], budget_violations: list[Finding]) -> Iterator[Message]:
+    """Yield one alarm for the violations, and for the machines that are down and not marked for maintenance.
+
+    It is sent again when a further machine fails, but only once a day for a machine that fails repeatedly.
+    """
     unexpected = [machine for machine in down if not machine.maintenance_annotations]
-    remedies = down_machine_remedies(poll) if unexpected else ()
-    for machine in unexpected:
-        text = with_causes(f"Machine {machine.name} is unavailable while the run waits", [machine])
-        key = f"down {machine.uid} {_failure_date(machine)}"
-        yield urgent_message(poll, key, Finding(rule="", text=text, remedies=remedies))
+    causes = [*budget_violations, *down_machine_findings(unexpected, budget_violations)]
+    if not causes:
+        return
+    latest = max(unexpected or down, key=_failed_at, default=None)
+    occasion = f"{latest.uid} {_failed_at(latest):%F}" if latest else ""
+    if not budget_violations:
+        yield urgent_message(poll, f"down {occasion}", *prepend_remedies(down_machine_remedies(poll), causes))
+        return
 
-
-def _budget_alarm(poll: Poll, budget_violations: list[Finding], down: list[Machine]) -> Message:
     note = Finding(rule="", text="the run keeps waiting, and grants no permit")
     remedies = suggest_remedies(poll, active=True) or (commands.inspect_machines_remedy(poll),)
-    causes = prepend_remedies(remedies, [*budget_violations, *hidden_workload_findings(poll), note])
-    last_failure_date = max(map(_failure_date, down), default="")
-    return urgent_message(poll, f"budget {last_failure_date}", *causes)
+    causes += [*hidden_workload_findings(poll), note]
+    yield urgent_message(poll, f"budget {occasion}", *prepend_remedies(remedies, causes))
 
 
 def _stall_alarm(poll: Poll, topic: str, budget_violations: list[Finding]) -> Message:
@@ -312,8 +315,6 @@ def _should_be_up(machine: Machine, poll: Poll) -> bool:
     return not may_be_starting(machine, poll) and machine.uid not in spare_worker_uids(poll)
 
 
-def _failure_date(machine: Machine) -> str:
-    """Return the day on which the machine failed, so that one that fails repeatedly is reported only once a day."""
+def _failed_at(machine: Machine) -> datetime:
     # `ready_since` is the last change of the Ready condition, also if that change was to False.
-    failed_at = machine.ready_since or machine.created_at
-    return f"{failed_at:%F}"
+    return machine.ready_since or machine.created_at

@@ -24,7 +24,6 @@ from guards.exits import Exit
 from guards.parameters import Parameters
 from guards.shared.messages import sentences
 from guards.shared.messages.remedies import Remedy, Start, pause_remedy, sort_by_risk
-from guards.shared.messages.rules import look_up_rule
 from guards.shared.messages.text import printable
 from guards.shared.runs import RunKind
 
@@ -93,7 +92,6 @@ def build_message(
 
     `lead` is a sentence that is not about one cause, such as since when the rollout is held.
     """
-    causes = _select_causes(causes)
     cluster = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
     identity = f"{parameters.workflow_uid} {event} {key}"
     causes_with_remedies = sentences.format_findings(causes)
@@ -112,27 +110,10 @@ def build_message(
     )
 
 
-def _select_causes(findings: Sequence[Finding]) -> tuple[Finding, ...]:
-    """Return the findings in the words of their summaries, without the holds that only follow from the first.
-
-    A later finding about a pool stays if it adds a remedy, or if nothing before it says why the rollout waits.
-    """
-    causes: list[Finding] = []
-    is_explained = False
-    for finding in findings:
-        is_about_pool = bool(finding.subject) and not finding.machine
-        if is_about_pool and is_explained and set(finding.remedies) <= set(collect_remedies(causes)):
-            continue
-        causes.append(replace(finding, text=finding.summary, subject="") if finding.summary else finding)
-        is_explained = is_explained or is_about_pool or bool(finding.summary)
-    return tuple(causes)
-
-
 def _describe_for_phone(causes: Sequence[Finding], lead: str) -> str:
-    """Lead with the first cause's summary, or else as `explain` does with its rule's headline or the cause itself."""
-    headline = look_up_rule(causes[0].rule).headline if causes and not causes[0].summary else ""
-    texts = [sentences.format_with_rule(cause) for cause in causes]
-    return sentences.format_for_phone([headline, *texts[:1], lead, *texts[1:]])
+    """Return the causes as a command prints them, as far as they fit. The first two always get a line."""
+    texts = [cause.cause + sentences.rule_tag(cause) for cause in causes]
+    return sentences.format_for_phone([*texts[:1], lead, "; ".join(texts[1:])])
 
 
 def urgent_message(poll: Poll, key: str, *causes: Finding, lead: str = "") -> Message:

@@ -185,7 +185,7 @@ class ClusterPass:
     ) -> BackstopReport:
         """Handle a Cluster that has a run. Notify an operator only if that run has stalled."""
         if runs:
-            notice = notices.stalled_run_notice(poll, runs, lease_state, record)
+            notice = notices.stalled_run_notice(poll, runs, lease_state)
             if notice:
                 return self._send_if_due(poll, record, notice)
         return BackstopReport("has a run")

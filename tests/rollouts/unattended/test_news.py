@@ -59,7 +59,7 @@ def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged,
     site.live(PASS)
     (page,) = sent_within(site, 3 * PASS)
     assert page.urgent
-    assert "cp-4 has not come up" in page.text
+    assert "cp-4" in page.text.partition(";")[0]
     assert not sent_within(site, 3 * HOUR)
 
 
@@ -189,7 +189,7 @@ def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
     site.brake()
     site.live(HOUR + PASS)
     assert site.active
-    assert any("Paused" in message.text for message in site.messages)
+    assert any("[paused]" in message.text for message in site.messages)
     assert not site.urgent
     site.fail("w-2")
     assert True in urgencies(sent_within(site, PASS))

@@ -101,7 +101,7 @@ def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, h
     site.live(60)
     site.readable = state != "unreadable"
     site.live(2 * HOUR)
-    reports = [text for text in pages(site) if "the workloads of w-3" in text]
+    reports = [text for text in pages(site) if "[workload]" in text]
     assert ["driver" in text for text in reports] == {"crashes": [True], "works": [], "unreadable": [False]}[state]
 
 

@@ -20,7 +20,7 @@ from guards.core.gate.plan import PoolGatePlan, plan
 from guards.core.gate.replacements.checks import is_routine_wait
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import open_replacements
-from guards.core.permits import MACHINE, MACHINE_SET
+from guards.core.permits import MACHINE, MACHINE_SET, Override
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Wait, with_status
 from guards.core.wording import commands
@@ -171,13 +171,15 @@ def _override_findings(poll: Poll) -> Iterator[Finding]:
     """Yield who has opened the gate, and how to close it."""
     for override in gate_of(poll.snapshot).overrides:
         # An override for a single removal is not worth reporting once it can no longer be used.
-        if override.kind in (MACHINE, MACHINE_SET) and override.as_permit not in usable_permits(poll):
-            continue
+        if override.kind not in (MACHINE, MACHINE_SET) or override.as_permit in usable_permits(poll):
+            yield override_finding(poll, override)
 
-        author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
-        text = f"opened{override.expiry_suffix} by {author_and_reason}"
-        close = commands.close_gate_remedy(commands.cli(poll, "gate close"))
-        yield Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
+
+def override_finding(poll: Poll, override: Override) -> Finding:
+    author_and_reason = printable(f"{override.created_by}: {override.reason}", _MAX_OVERRIDE_NOTE_LENGTH)
+    text = f"opened{override.expiry_suffix} by {author_and_reason}"
+    close = commands.close_gate_remedy(commands.cli(poll, "gate close"))
+    return Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,))
 
 
 def _unpermitted_findings(poll: Poll) -> Iterator[Finding]:

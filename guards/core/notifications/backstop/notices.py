@@ -22,12 +22,11 @@ from guards.core.advice.reports.certificates import describe_due_expiry
 from guards.core.gate.conditions.whole_cluster import describe_owed
 from guards.core.gate.replacements.cluster_baseline import rollout_baseline
 from guards.core.gate.replacements.records import needs_run_to_complete
-from guards.core.gate.replacements.rollout_machines import revert_remedies
 from guards.core.lease_state import LeaseState
 from guards.core.notifications.backstop.blocked_sync import with_blocked_sync_advice
 from guards.core.notifications.backstop.machine_problems import (
     UNREACHABLE_CAUSE,
-    describe_problems,
+    Problems,
     find_machine_problems,
 )
 from guards.core.notifications.backstop.stop_notices import (
@@ -100,18 +99,15 @@ class UnfinishedRun:
     last_activity_at: datetime  # when its latest step began, or else when it was created
 
 
-def stalled_run_notice(
-    poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState, record: RequestRecord | None = None
-) -> BackstopNotice | None:
+def stalled_run_notice(poll: Poll, runs: list[UnfinishedRun], lease_state: LeaseState) -> BackstopNotice | None:
     """Return a notice if the run at the head of the Cluster's queue shows no sign of life, or None.
 
     A run may be without a pod for a good reason, as in the queue of a fleet. Then only a machine that is down is news.
     """
     # The head of the queue is a running Workflow if there is one, or else the one that has been pending longest.
     run = min(runs, key=lambda run: (run.is_pending, run.last_activity_at))
-    record = record or RequestRecord()
     if run.is_queued_for_semaphore:
-        return _unwatched_run_notice(poll, run, record)
+        return _unwatched_run_notice(poll, run)
 
     last_run = lease_state.last_run
     # A run that was queued has had its turn only since the last poll of the run before it.
@@ -125,28 +121,25 @@ def stalled_run_notice(
         timeout = _START_GRACE
     idle_time = poll.snapshot.server_time - idle_since
     if idle_time < timeout:
-        return _unwatched_run_notice(poll, run, record) if idle_time >= MAX_LEASE_SILENCE else None
+        return _unwatched_run_notice(poll, run) if idle_time >= MAX_LEASE_SILENCE else None
 
     text = f"run {run.name} {state}; it has blocked every other run since {idle_since:%Y-%m-%d %H:%M} UTC"
     problems = find_machine_problems(poll)
-    if problems:
-        text += f"; {describe_problems(problems, record)}"
     stop = commands.stop_step(poll, "if it cannot go on, stop it")
     remedies: tuple[Remedy, ...] = (commands.explain_remedy(poll), new_run_remedy(commands.submit(poll), stop))
     if problems:
         remedies += down_machine_remedies(poll)
-    return BackstopNotice(
-        f"stalled {run.uid}", (Finding("stalled-run", text, remedies=remedies),), causes=tuple(problems)
-    )
+    findings = (Finding("stalled-run", text, remedies=remedies), *problems.findings)
+    return BackstopNotice(f"stalled {run.uid}", findings, causes=problems.causes)
 
 
-def _unwatched_run_notice(poll: Poll, run: UnfinishedRun, record: RequestRecord) -> BackstopNotice | None:
+def _unwatched_run_notice(poll: Poll, run: UnfinishedRun) -> BackstopNotice | None:
     problems = find_machine_problems(poll)
     if not problems:
         return None
-    text = f"{describe_problems(problems, record)}; run {run.name} waits, and no pod of it watches the cluster"
+    text = f"run {run.name} waits, and no pod of it watches the cluster"
     finding = Finding(rule="", text=text, remedies=down_machine_remedies(poll))
-    return BackstopNotice(f"unwatched {run.uid}", (finding,), causes=tuple(problems))
+    return BackstopNotice(f"unwatched {run.uid}", (*problems.findings, finding), causes=problems.causes)
 
 
 def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None:
@@ -157,9 +150,9 @@ def idle_stop_notice(poll: Poll, record: RequestRecord) -> BackstopNotice | None
     if not problems:
         return lost_lease_notice(poll, record)
     cause = LOSS_TEXT if record.stop.is_lease_lost else "the cluster's rollouts are stopped"
-    text = f"{describe_problems(problems, record)}; {cause}, so no run starts by itself"
+    text = f"{cause}, so no run starts by itself"
     finding = Finding("stopped", text, remedies=(commands.inspect_machines_remedy(poll), commands.explain_remedy(poll)))
-    return BackstopNotice(stop_topic(poll.snapshot), (finding,), causes=tuple(problems))
+    return BackstopNotice(stop_topic(poll.snapshot), (*problems.findings, finding), causes=problems.causes)
 
 
 def _has_just_been_stopped(poll: Poll, record: RequestRecord) -> bool:
@@ -195,12 +188,13 @@ class _IdleCluster:
     has_trigger: bool
 
     @cached_property
-    def workload_problems(self) -> dict[str, str]:
+    def workload_problems(self) -> Problems:
         return find_workload_problems(self.poll, self.record)
 
     @cached_property
-    def problems(self) -> dict[str, str]:
-        return find_machine_problems(self.poll) | self.workload_problems
+    def problems(self) -> Problems:
+        machines, workloads = find_machine_problems(self.poll, self.next_run.findings), self.workload_problems
+        return Problems(machines.causes + workloads.causes, machines.findings + workloads.findings)
 
     @cached_property
     def replacement_texts(self) -> list[str]:
@@ -270,7 +264,7 @@ def waiting_work_notice(
     idle = _IdleCluster(poll, record, lease_state, start_facts, has_trigger)
     if _is_too_early(idle):
         return None
-    causes = (*idle.problems, *_refusal_causes(idle.next_run))
+    causes = (*idle.problems.causes, *_refusal_causes(idle.next_run))
     return BackstopNotice(idle.state.topic, _idle_findings(idle), idle.is_quiet, causes, idle.ended_causes)
 
 
@@ -283,32 +277,34 @@ def _is_too_early(idle: _IdleCluster) -> bool:
 
 
 def _idle_findings(idle: _IdleCluster) -> tuple[Finding, ...]:
-    """Return the finding about the waiting work, and then what the next run's preflight would say."""
+    """Return the finding about the waiting work, and what the next run's preflight would say. What is broken leads."""
     poll, record = idle.poll, idle.record
     preflight_findings = idle.next_run.findings
     remedies: tuple[Remedy, ...]
     if idle.workload_problems:
-        remedies = (commands.explain_remedy(poll), *revert_remedies(poll))
+        remedies = (commands.explain_remedy(poll),)
     elif idle.awaits_turn:
         remedies = (commands.explain_remedy(poll),)
         preflight_findings = tuple(map(_without_new_run, preflight_findings))
     else:
         remedies = _suggest_remedies(poll, record, idle.next_run, is_stopped=idle.is_stopped)
 
-    text = "; ".join(filter(None, (_explain_idleness(idle), _summarize_work(poll, idle.replacement_texts))))
-    finding = Finding("stopped" if idle.is_stopped else "no-run", text, remedies=remedies)
-    findings = (with_blocked_sync_advice(poll, finding) if idle.is_new_change else finding, *preflight_findings)
+    text = "; ".join(filter(None, (_explain_idleness(idle), *_summarize_work(idle))))
+    waiting = Finding("stopped" if idle.is_stopped else "no-run", text, remedies=remedies)
+    if idle.is_new_change:
+        waiting = with_blocked_sync_advice(poll, waiting)
+    findings = (waiting, *preflight_findings)
+    if idle.problems:
+        findings = (*idle.problems.findings, *preflight_findings, waiting)
     if idle.is_stopped and idle.problems:  # ending the stop must not pass for the remedy of a machine
         findings = tuple(without_ordinary_run(poll, finding) for finding in findings)
     return findings_with_start(poll, predict_start(poll, record, idle.lease_state, idle.start_facts), findings)
 
 
 def _explain_idleness(idle: _IdleCluster) -> str:
-    """Say why no run is active, after what is broken or has recovered."""
+    """Say why no run is active, after what has recovered."""
     reason = "a change waits for this cluster's turn" if idle.awaits_turn and not idle.is_stopped else idle.state.reason
-    if idle.problems:
-        return f"{describe_problems(idle.problems, idle.record)}; {reason}"
-    if not idle.ended_causes or idle.state.topic == RECOVERED_TOPIC:
+    if idle.problems or not idle.ended_causes or idle.state.topic == RECOVERED_TOPIC:
         return reason
     if all(cause.startswith(_REFUSED) for cause in idle.ended_causes):
         return f"a run could start again; {reason}"
@@ -325,7 +321,7 @@ def end_of_run_notice(poll: Poll | None, lease_state: LeaseState, result: Result
         return BackstopNotice(ENDED_TOPIC, ())
     causes: list[str] = []
     if result is None or not is_quiet_stop(poll, result):  # otherwise nobody was paged about the machines
-        causes += find_machine_problems(poll)
+        causes += find_machine_problems(poll).causes
         if is_cluster_unreachable(poll.snapshot):
             causes.append(UNREACHABLE_CAUSE)
     causes += _refusal_causes(_predict_next_run(poll, lease_state))
@@ -397,10 +393,11 @@ def _describe_open_replacements(poll: Poll) -> list[str]:
     return descriptions
 
 
-def _summarize_work(poll: Poll, replacement_texts: list[str]) -> str:
-    work_left = describe_work_left(poll, poll.scopes_with_pools)
-    details = (join_truncated(replacement_texts), *work_left, describe_due_expiry(poll))
-    return "; ".join(filter(None, details))
+def _summarize_work(idle: _IdleCluster) -> tuple[str, ...]:
+    """Say what is left to do. The state of the pools is left to the problems, if there are any."""
+    poll = idle.poll
+    work_left = () if idle.problems else describe_work_left(poll, poll.scopes_with_pools)
+    return join_truncated(idle.replacement_texts), *work_left, describe_due_expiry(poll)
 
 
 def _suggest_remedies(poll: Poll, record: RequestRecord, next_run: _NextRun, *, is_stopped: bool) -> tuple[Remedy, ...]:

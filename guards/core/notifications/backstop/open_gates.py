@@ -2,15 +2,11 @@
 
 from datetime import timedelta
 
+from guards.core.advice.reports.gate_summary import override_finding
 from guards.core.gate.machines.accounting import active_overrides
 from guards.core.permits import DEFAULT_OVERRIDE_LIFETIME, Override
 from guards.core.poll import Poll
 from guards.core.requests.reminders import BackstopNotice
-from guards.core.verdict import Finding
-from guards.core.wording import commands
-from guards.shared.messages.text import printable
-
-_MAX_NOTE_LENGTH = 200  # the finding quotes free text from whoever opened the gate
 
 
 def endless_override_notice(poll: Poll) -> BackstopNotice | None:
@@ -23,13 +19,8 @@ def endless_override_notice(poll: Poll) -> BackstopNotice | None:
     if not overdue:
         return None
 
-    close = commands.close_gate_remedy(commands.cli(poll, "gate close"))
-    findings = []
-    for override in overdue:
-        note = printable(f"{override.created_by}: {override.reason}", _MAX_NOTE_LENGTH)
-        text = f"its override has no end, so machines can go without a run or a check; opened by {note}"
-        findings.append(Finding("override", text, subject=f"{override.kind} {override.name}", remedies=(close,)))
-    return BackstopNotice("override", tuple(findings), is_deliberate=True, repeats_daily=True)
+    findings = tuple(override_finding(poll, override) for override in overdue)
+    return BackstopNotice("override", findings, is_deliberate=True, repeats_daily=True)
 
 
 def _age(override: Override, poll: Poll) -> timedelta:

@@ -1,13 +1,15 @@
 """What the backstop announces about a stop: each commit that it holds, and the successors that no run watches."""
 
+from guards.core.gate.conditions.workloads import inspect_or_revert_remedies
 from guards.core.gate.replacements.baselines import (
     build_comparison,
-    describe_regressions,
+    comparison_waits,
     latest_reading,
 )
 from guards.core.gate.replacements.hooks import find_successor
 from guards.core.gate.replacements.records import open_replacements
 from guards.core.model import Pool, Snapshot
+from guards.core.notifications.backstop.machine_problems import Problems
 from guards.core.poll import Poll, timestamp_age
 from guards.core.replacements import Replacement
 from guards.core.request_record import STOP_TOPIC_PREFIX, Ending, RequestRecord, fingerprint
@@ -65,19 +67,16 @@ def due_comparisons(poll: Poll, record: RequestRecord) -> tuple[BaselineComparis
     return tuple(filter(None, comparisons))
 
 
-def find_workload_problems(poll: Poll, record: RequestRecord) -> dict[str, str]:
-    """Describe each successor of a stopped rollout whose workloads are not known to work, by cause."""
-    problems = {}
+def find_workload_problems(poll: Poll, record: RequestRecord) -> Problems:
+    """Return the successors of a stopped rollout whose workloads are not known to work."""
+    found = {}
     for replacement in _unwatched_replacements(poll, record):
-        name = replacement.successor_name
         reading = latest_reading(poll, replacement)
-        if reading is None or reading.error:
-            problems[workloads_cause(name)] = f"the workloads of {name} cannot be read"
-        elif reading.regressions:
-            problems[workloads_cause(name)] = (
-                f"the workloads of {name} fail ({describe_regressions(reading.regressions)})"
-            )
-    return problems
+        if reading is None or reading.error or reading.regressions:
+            for wait in comparison_waits(poll, replacement):
+                finding = Finding(wait.rule, wait.text, remedies=inspect_or_revert_remedies(poll, wait))
+                found[workloads_cause(replacement.successor_name)] = finding
+    return Problems(tuple(found), tuple(found.values()))
 
 
 def _unwatched_replacements(poll: Poll, record: RequestRecord) -> list[Replacement]:

@@ -4,7 +4,7 @@ A machine is expected to be down while it starts, is updated in place or is dele
 the budget indefinitely. If such machines use all of it, no healthy machine could be replaced, so the run is refused.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 
 from guards.core.advice.remedies.suggest import suggest_remedies
@@ -19,12 +19,12 @@ from guards.core.poll import (
     timestamp_age,
     update_end_time,
 )
-from guards.core.rollout.rules.counts import spare_worker_uids
+from guards.core.rollout.rules.counts import SHARED_BUDGET_LABEL, spare_worker_uids
 from guards.core.rollout.rules.outlook import has_repairs
 from guards.core.rollout.tracking.connectivity import counts_as_down
 from guards.core.verdict import Finding
 from guards.core.wording.commands import describe_machines
-from guards.core.wording.phrases import join_machine_names, with_causes
+from guards.core.wording.phrases import join_machine_names, names_with_verb, with_causes
 from guards.parameters import Scope
 from guards.shared.messages.remedies import inspection_remedy
 
@@ -44,7 +44,20 @@ def check_budget_left(poll: Poll) -> Iterator[Finding]:
             text = f"{scope}: {join_machine_names(down)} down and not being replaced, budget {limit} is already used up"
             repair = inspection_remedy(f"repair {down[0].name} first", describe_machines(poll, down[0]))
             remedies = suggest_remedies(poll) or (repair,)
-            yield Finding("budget-left", with_causes(text, down), remedies=remedies, gist=text)
+            yield Finding("budget-left", with_causes(text, down), remedies=remedies, gist=text, key=scope.value)
+
+
+def down_machine_findings(machines: Iterable[Machine], budget_findings: Iterable[Finding] = ()) -> list[Finding]:
+    """Return one finding for these unavailable machines, apart from those whose budget has a finding of its own.
+
+    The key of such a finding is the label of its budget.
+    """
+    labels = {finding.key for finding in budget_findings}
+    named = [machine for machine in machines if labels.isdisjoint((machine.scope, SHARED_BUDGET_LABEL))]
+    if not named:
+        return []
+    text = f"{'Machine' if len(named) == 1 else 'Machines'} {names_with_verb(named)} unavailable"
+    return [Finding(rule="", text=with_causes(text, named), gist=text)]
 
 
 def is_down_unexpectedly(machine: Machine, poll: Poll) -> bool:

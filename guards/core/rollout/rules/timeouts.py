@@ -54,7 +54,7 @@ def timeout_causes(poll: Poll, scope: Scope, remaining: list[str]) -> tuple[Find
     if is_clock_catching_up(poll, limit):
         return ()
 
-    return _stall_causes(poll, scope, remaining, progress=progress, limit=limit)
+    return _explain_stall(poll, stall_finding(poll, scope, remaining, progress=progress, limit=limit))
 
 
 def _describe_awaited(remaining: list[str]) -> str:
@@ -62,10 +62,8 @@ def _describe_awaited(remaining: list[str]) -> str:
     return "; ".join(remaining) or "stability"
 
 
-def _stall_causes(
-    poll: Poll, scope: Scope, remaining: list[str], *, progress: Progress, limit: timedelta
-) -> tuple[Finding, ...]:
-    """Return a finding that nothing has happened since `progress`, followed by those that may explain why."""
+def stall_finding(poll: Poll, scope: Scope, remaining: list[str], *, progress: Progress, limit: timedelta) -> Finding:
+    """Return the finding that nothing has happened for `limit` since `progress`, without remedies."""
     scopes = scopes_to_await(poll, scope)
     pauses = [str(finding) for finding in _pause_findings(poll)]
     loops = _describe_replacement_loops(poll, scopes)
@@ -73,11 +71,16 @@ def _stall_causes(
 
     last_event = f"{progress.description} at {progress.at:%H:%M:%S} UTC"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
-    stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", remedies=suggest_remedies(poll), gist=gist)
+    stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", gist=gist)
     unavailable = summarize_unavailable(machine for machine in poll.snapshot.machines if machine.scope in scopes)
     if unavailable and not pauses and not loops:
         stalled = replace(stalled, summary=f"no progress for {format_duration(limit)}, because {unavailable}")
+    return stalled
 
+
+def _explain_stall(poll: Poll, stalled: Finding) -> tuple[Finding, ...]:
+    """Return the stall with its remedies, followed by the findings that may explain it."""
+    stalled = replace(stalled, remedies=suggest_remedies(poll))
     # The next run must acknowledge this failure, so the commands that the holds print need that flag too.
     parameters = poll.parameters.model_copy(update={"acknowledge": True})
     acknowledged_poll = replace(poll, parameters=parameters)

@@ -8,12 +8,12 @@ import pytest
 from guards.core.advice.remedies.pause_commands import pause_commands
 from guards.core.checkpoint import with_values
 from guards.core.lease_state import ActionState
-from guards.core.notifications.active_run import current_notifications
-from guards.core.notifications.message import NotificationEvent, result_message
+from guards.core.notifications.active_run import current_notifications, wait_step_alarms
+from guards.core.notifications.message import Message, NotificationEvent, result_message
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
-from tests.support.core.builders import NOON, after, deleting, old, snapshot
+from tests.support.core.builders import NOON, after, deleting, down, old, snapshot
 from tests.support.core.notifications import ASKED, REBOOT, at, told
 from tests.support.messages import says
 
@@ -40,7 +40,7 @@ def test_notification_id_is_stable_across_polls_and_differs_between_runs() -> No
 def test_pause_is_notified_at_once() -> None:
     message = told(at(NOON, old("w-1", paused=True)))[-1]
     assert message.event is NotificationEvent.WAITING
-    assert says(message.text, "Paused", "Machine w-1")
+    assert says(message.text, "Machine w-1", "[paused]")
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_stalled_rollout_is_notified_after_the_stuck_after_duration(
 def test_stall_notification_names_what_is_awaited_and_suggests_a_command() -> None:
     first = at(NOON, deleting("w-1"))
     message = told(at(after(1900), deleting("w-1"), run_state=first.run_state))[-1]
-    assert says(message.text, "30m", "w-1 is still deleting")
+    assert says(message.cause, "30m", "w-1 is still deleting")
     assert message.commands == ("kubectl -n default get machines.cluster.x-k8s.io",)
 
 
@@ -129,13 +129,22 @@ def test_long_cause_is_shortened_and_hides_no_other() -> None:
     assert others == ["It is late", "`explain` has more details"]
 
 
-@pytest.mark.parametrize(("summary", "named"), [("", ["cp-2"]), ("cp-4 is not Ready", ["cp-4"])])
-def test_failure_names_a_hold_only_if_nothing_else_explains_it(summary: str, named: list[str]) -> None:
+def test_failure_is_announced_with_the_causes_of_the_run_in_their_order() -> None:
     holds = Finding("quorum", "cp-2 is held", "TalosControlPlane cp"), Finding("order", "w-1 is held", "Pool w")
-    failure = Result.failed(Exit.TIMED_OUT, Finding("", "no progress", summary=summary), *holds)
+    failure = Result.failed(Exit.TIMED_OUT, Finding("", "no progress", summary="cp-4 is not Ready"), *holds)
     message = result_message(ASKED, failure, NOON)
-    for text in (message.cause, message.text):
-        assert [name for name in ("cp-2", "cp-4", "w-1") if name in text] == named
+    assert message.text == failure.sentence.removesuffix(".")
+    assert message.cause.splitlines() == ["cp-4 is not Ready.", *map(str, holds)]
+
+
+def test_waiting_run_sends_one_alarm_for_three_workers_and_another_only_if_a_further_machine_fails() -> None:
+    def alarms(*names: str) -> list[Message]:
+        machines = [down(name, ready_since=after(-900 + position)) for position, name in enumerate(names)]
+        return list(wait_step_alarms(at(NOON, *machines)))
+
+    (two,), (three,), (again,) = alarms("w-1", "w-2"), alarms("w-1", "w-2", "w-3"), alarms("w-1", "w-2", "w-3")
+    assert two.id != three.id == again.id
+    assert [line for line in three.cause.splitlines() if "w-3" in line] == three.cause.splitlines()[:1]
 
 
 def test_last_notification_counts_in_place_updates_apart() -> None:

@@ -37,5 +37,5 @@ def test_machine_that_never_becomes_ready_causes_an_alert_and_a_timeout_even_if_
     cluster.plan("w-2", ready=float("inf"))
     assert cluster.run(scope="workers", stuckAfter="3m").exit == 4
     stalled, deadlocked = pages(cluster)  # the second once it no longer counts as starting
-    assert stalled.startswith("No progress for 3m")
+    assert stalled.startswith("workers: no progress for 3m")
     assert "[deadlock]" in deadlocked

@@ -65,12 +65,19 @@ def test_a_lost_connection_counts_from_the_clusters_condition(age, causes):
     assert stalled_run_notice(polled(state, stuckAfter=f"{STUCK_AFTER}s"), [run], LeaseState()).causes == causes
 
 
-def test_a_stalled_run_is_named_first_and_then_the_problem_that_is_news():
+def test_a_stalled_run_is_named_first_and_then_the_machines_that_are_down():
     run = UnfinishedRun("active", "active", False, False, after(-9000))
-    record = RequestRecord(notified_at_by_topic={f"{HELD_TOPIC} down w-1": NOON})
-    text = stalled_run_notice(polled(seen_with(down("w-1"), down("w-2"))), [run], LeaseState(), record).findings[0].text
-    assert text.startswith("run active has not begun")
-    assert text.endswith("Machine w-2 is unavailable; Machine w-1 is unavailable")
+    stalled, machines = stalled_run_notice(polled(seen_with(down("w-1"), down("w-2"))), [run], LeaseState()).findings
+    assert (stalled.rule, machines.brief.text) == ("stalled-run", "Machines w-1, w-2 are unavailable")
+
+
+@pytest.mark.parametrize("names", ["w-1", "w-1 w-2 w-3", "cp-1", "cp-1 w-1 w-2 w-3"])
+@pytest.mark.parametrize("budget", ["1", "2"])
+def test_each_machine_that_is_down_is_named_by_one_finding(names, budget):
+    poll = polled(seen_with(*map(down, names.split())), enforce=True, maxConcurrentUnavailable=budget)
+    findings = waiting_work_notice(poll, recorded(Ending.FAILED), LeaseState()).findings
+    for name in names.split():
+        assert len([finding for finding in findings if name in finding.text]) == 1, findings
 
 
 def test_a_refusal_of_a_healthy_cluster_is_a_cause():

@@ -18,6 +18,10 @@ from tests.support.gate import polls
 from tests.support.golden_cases import assert_golden
 
 
+def waiting_finding(notice):
+    return next(finding for finding in notice.findings if finding.rule in ("stopped", "no-run"))
+
+
 @pytest.mark.parametrize(("is_deliberate", "period"), [(False, 86400), (True, 7 * 86400)])
 def test_a_reminder_is_daily_or_weekly(is_deliberate, period):
     notice, record = (
@@ -68,7 +72,7 @@ def test_commits_that_keep_coming_delay_the_notice_for_less_than_an_hour():
 def test_the_notice_of_waiting_work(state, ending, exit, topic, pages, offers_a_run):
     record = replace(recorded(ending), waiting_since=NOON)
     notice = waiting_work_notice(polled(state), record, LeaseState(last_run=last_run(exit)))
-    commands = " ".join(command for remedy in notice.findings[0].remedies for command in remedy.commands)
+    commands = " ".join(waiting_finding(notice).commands)
     assert (notice.topic, not notice.is_deliberate) == (topic, pages)
     assert offers_a_run in (None, "submit" in commands)
     assert "--after-machine" not in commands
@@ -103,7 +107,7 @@ def test_the_advice_for_waiting_work(case):
     notice = waiting_work_notice(
         build_poll(poll.run_state, poll.snapshot, poll.parameters), recorded(ending), LeaseState()
     )
-    assert_golden("requests", case, notice.findings[0])
+    assert_golden("requests", case, notice.findings)
 
 
 @pytest.mark.parametrize(("minutes", "is_stalled"), [(39, False), (40, True)])
@@ -120,5 +124,5 @@ def test_unused_permit_does_not_hide_an_unfinished_replacement():
     )
     poll = build_poll(poll.run_state, poll.snapshot, poll.parameters)
     notice = waiting_work_notice(poll, recorded(Ending.STOPPED), LeaseState())
-    assert "w-0 waits for" in notice.findings[0].text
-    assert "cp-1 waits for" not in notice.findings[0].text
+    assert "w-0 waits for" in waiting_finding(notice).text
+    assert "cp-1 waits for" not in waiting_finding(notice).text

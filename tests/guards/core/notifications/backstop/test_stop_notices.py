@@ -67,13 +67,14 @@ def test_successor_of_a_stopped_rollout_is_compared_after_stuck_after(record, re
     poll = during(cp="new+off new new", records=[not_compared, replaced_by("w-1")])
     poll = with_machine(poll, "w-1", ready_since=after(-ready_for))
     assert [each.successor_node_name for each in due_comparisons(poll, record)] == ["node-w-1"] * is_due
-    assert list(find_workload_problems(poll, record)) == ["workloads w-1"] * is_due
+    assert list(find_workload_problems(poll, record).causes) == ["workloads w-1"] * is_due
 
 
 @pytest.mark.parametrize(
     ("answer", "words"),
-    [(compared(), ""), (compared(regression()), regression().text), (compared(error="HTTP 401"), "cannot be read")],
+    [(compared(), ""), (compared(regression()), regression().text), (compared(error="HTTP 401"), "HTTP 401")],
 )
 def test_workloads_that_fail_or_cannot_be_read_are_a_problem(answer, words):
     problems = find_workload_problems(during(records=[replaced_by("w-1")], answers={"w-1": answer}), STOPPED)
-    assert [(cause, words in text) for cause, text in problems.items()] == [("workloads w-1", True)] * bool(words)
+    assert problems.causes == ("workloads w-1",) * bool(words)
+    assert [words in finding.text for finding in problems.findings] == [True] * bool(words)
