@@ -82,15 +82,11 @@ class RuleTraits:
     """If the wait begins after a machine's before hooks have run, those hooks may have caused it."""
     has_wait_notice: bool = False
     """`status` and `explain` show this wait with its remedies once it is urgent or overdue."""
-    headline: str = ""
-    """The problem in one short sentence."""
     waiting_for_phrase: str = ""
     """The end of the sentence "The rollout is waiting for"."""
     overdue_advice: str = ""
     """What to do about a wait that is overdue."""
 
-
-_BAD_VERSION_HEADLINE = "The new Kubernetes version cannot be rolled out"
 
 BUDGET_RULES = {
     "G1": RuleTraits(),  # too many machines are being deleted
@@ -115,12 +111,7 @@ REFUSAL_RULES = {
         may_be_caused_by_hooks=False,
     ),
     "hold": RuleTraits(
-        ends_run=True,
-        ends_run_once_available=True,
-        is_warning=True,
-        is_transient=True,
-        headline="An operator has put the rollout on hold",
-        may_be_caused_by_hooks=False,
+        ends_run=True, ends_run_once_available=True, is_warning=True, is_transient=True, may_be_caused_by_hooks=False
     ),
     "parallel-deployments": RuleTraits(),
     "shared-budget": RuleTraits(),
@@ -193,7 +184,7 @@ INFO_RULES = {
     "expiring": RuleTraits(),
     "no-run": RuleTraits(),  # the backstop may not start a run for waiting work
     "stalled-run": RuleTraits(),
-    "held-worker": RuleTraits(is_warning=True, headline="A machine has failed its MachineHealthCheck, and stays"),
+    "held-worker": RuleTraits(is_warning=True),
     "stray-node": RuleTraits(is_warning=True),  # a Node belongs to no Machine
     "note": RuleTraits(),  # a warning about the objects that the run reads
     "act": RuleTraits(),  # a reboot or a delete, and its outcome
@@ -204,10 +195,10 @@ GATE_RULES = {
     "permit": RuleTraits(),
     "order": RuleTraits(awaits_controllers=True),
     "quorum": RuleTraits(),
-    "etcd-member": RuleTraits(is_warning=True, headline="A deleted machine is still a member of etcd"),
+    "etcd-member": RuleTraits(is_warning=True),
     "budget": RuleTraits(is_transient=True),
     "unknown": RuleTraits(awaits_controllers=True),
-    "scope": RuleTraits(is_warning=True, headline="The rollout needs another run"),
+    "scope": RuleTraits(is_warning=True),
     "replacement": RuleTraits(),
     "suspended": RuleTraits(triggers_alert=True, may_be_caused_by_hooks=False),
     "maintenance": RuleTraits(
@@ -215,7 +206,6 @@ GATE_RULES = {
         triggers_alert=True,
         is_warning=True,
         may_be_caused_by_hooks=False,
-        headline="A machine is marked for maintenance",
         waiting_for_phrase="the end of a host's maintenance",
     ),
     "soak": RuleTraits(
@@ -223,14 +213,12 @@ GATE_RULES = {
         may_be_caused_by_hooks=False,
     ),
     "check": RuleTraits(
-        headline="A health check holds the rollout",
         waiting_for_phrase="a health check",
         overdue_advice="repair what the check reports, and the run continues",
         has_wait_notice=True,
     ),
     "workload": RuleTraits(
         is_routine=True,
-        headline="A workload does not work after a replacement",
         waiting_for_phrase="the workloads of a replaced Node",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
@@ -238,15 +226,11 @@ GATE_RULES = {
     "baseline": RuleTraits(
         is_routine=True,
         triggers_alert=True,
-        headline="The workloads of the next machine cannot be read",
         waiting_for_phrase="a read of the next machine's workloads",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
     ),
-    "heartbeat": RuleTraits(
-        is_routine=True,
-        headline="A missing heartbeat holds the rollout",
-    ),
+    "heartbeat": RuleTraits(is_routine=True),
     "downtime": RuleTraits(
         is_routine=True,
         waiting_for_phrase="confirmation that a machine stays down",
@@ -254,7 +238,6 @@ GATE_RULES = {
     ),
     "recovery": RuleTraits(
         timer_may_restart=True,
-        headline="A machine that may have a last copy holds the rollout",
         waiting_for_phrase="confirmation that a machine stays Ready",
         overdue_advice="if the five minutes keep restarting, check the machine's Ready condition, "
         "the lastTransitionTime of each required condition, pauses, "
@@ -263,7 +246,6 @@ GATE_RULES = {
         has_wait_notice=True,
     ),
     "hook": RuleTraits(
-        headline="A hook holds the rollout",
         waiting_for_phrase="a hook",
         overdue_advice="find out why the hook does not finish, or why it has to repeat",
         may_be_caused_by_hooks=False,
@@ -271,50 +253,25 @@ GATE_RULES = {
     ),
     "approval": RuleTraits(triggers_alert=True, waiting_for_phrase="your approval", may_be_caused_by_hooks=False),
     "back-off": RuleTraits(),  # the controller has not retried since the gate rejected it
-    "unused-permit": RuleTraits(
-        is_warning=True,
-        headline="A controller does not use its permit",
-    ),
+    "unused-permit": RuleTraits(is_warning=True),
     "delete-machine": RuleTraits(ends_repair_run=True, is_warning=True),
     "manual-delete": RuleTraits(is_warning=True),
     "override": RuleTraits(is_warning=True, may_be_caused_by_hooks=False),
     "unpermitted": RuleTraits(is_warning=True),
     "gate": RuleTraits(),  # the gate is not known to be in effect
-    "new-run": RuleTraits(
-        ends_run=True,
-        is_warning=True,
-        headline="The rollout needs another run",
-    ),
+    "new-run": RuleTraits(ends_run=True, is_warning=True),
     "certificates": RuleTraits(),
-    "no-window": RuleTraits(
-        ends_run=True,
-        is_warning=True,
-        headline="No maintenance window is long enough for a replacement",
-    ),
-    "cycle": RuleTraits(
-        ends_run=True,
-        is_warning=True,
-        triggers_alert=True,
-        headline="The control plane and the workers wait for each other",
-        has_wait_notice=True,
-    ),
+    "no-window": RuleTraits(ends_run=True, is_warning=True),
+    "cycle": RuleTraits(ends_run=True, is_warning=True, triggers_alert=True, has_wait_notice=True),
     "deadlock": RuleTraits(triggers_alert=True),
-    "repair": RuleTraits(
-        ends_run=True,
-        is_warning=True,
-    ),
+    "repair": RuleTraits(ends_run=True, is_warning=True),
     "repair-after": RuleTraits(),  # the machine may only be rebooting
-    "replace": RuleTraits(ends_run=True, headline="The named machine cannot be replaced"),
-    "go-ahead": RuleTraits(ends_run=True, headline="Nobody has deleted the named machine"),
-    "retry": RuleTraits(headline="The named successor cannot be replaced next"),
-    "scale-down": RuleTraits(
-        ends_run=True,
-        is_warning=True,
-        headline="A scale-down would remove too many machines at once",
-    ),
+    "replace": RuleTraits(ends_run=True),
+    "go-ahead": RuleTraits(ends_run=True),
+    "retry": RuleTraits(),
+    "scale-down": RuleTraits(ends_run=True, is_warning=True),
     "freed-host": RuleTraits(
         is_warning=True,
-        headline="A freed host needs an operator",
         waiting_for_phrase="a freed host to be wiped",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
@@ -326,43 +283,17 @@ GATE_RULES = {
 Messages cite these IDs, such as `[quorum]`, to explain why a permit is granted or withheld.
 """
 PRECONDITION_RULES = {
-    "minor-skip": RuleTraits(
-        ends_run=True,
-        needs_spec_change=True,
-        is_warning=True,
-        headline=_BAD_VERSION_HEADLINE,
-    ),
-    "downgrade": RuleTraits(
-        ends_run=True,
-        needs_spec_change=True,
-        is_warning=True,
-        headline=_BAD_VERSION_HEADLINE,
-    ),
-    "kubelet-skew": RuleTraits(
-        ends_run=True,
-        needs_spec_change=True,
-        is_warning=True,
-        headline=_BAD_VERSION_HEADLINE,
-    ),
+    "minor-skip": RuleTraits(ends_run=True, needs_spec_change=True, is_warning=True),
+    "downgrade": RuleTraits(ends_run=True, needs_spec_change=True, is_warning=True),
+    "kubelet-skew": RuleTraits(ends_run=True, needs_spec_change=True, is_warning=True),
     "version-skew": RuleTraits(
         ends_run=True,
         waits_after_spec_change=True,  # the workers of a commit can arrive one sync wave before its control plane
         needs_spec_change=True,
         is_warning=True,
-        headline=_BAD_VERSION_HEADLINE,
     ),
-    "talos-config": RuleTraits(
-        ends_run=True,
-        needs_spec_change=True,
-        is_warning=True,
-        headline="The Talos configuration is invalid",
-    ),
-    "removed-flag": RuleTraits(
-        ends_run=True,
-        needs_spec_change=True,
-        is_warning=True,
-        headline="A Kubernetes component would not start with its configuration",
-    ),
+    "talos-config": RuleTraits(ends_run=True, needs_spec_change=True, is_warning=True),
+    "removed-flag": RuleTraits(ends_run=True, needs_spec_change=True, is_warning=True),
     "missing-template": RuleTraits(),
     "missing-secret": RuleTraits(),
     "host-match": RuleTraits(),  # no free host fits the new template
@@ -377,7 +308,6 @@ PRECONDITION_RULES = {
     "storage-setup": RuleTraits(),
     "undrained-node": RuleTraits(
         is_routine=True,
-        headline="The next machine's Node cannot be drained",
         waiting_for_phrase="the drain of the next machine's Node",
         may_be_caused_by_hooks=False,
         has_wait_notice=True,
