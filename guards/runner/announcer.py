@@ -30,7 +30,7 @@ class Announcer:
     _announced_ids: set[str] = field(default_factory=set)
 
     def log_machine_changes(self, poll: Poll) -> None:
-        machines = observe_machines(poll, self._previous_machines or {})
+        machines = observe_machines(poll)
         events = machine_change_events(poll.now, self._previous_machines, machines)
         self._previous_machines = machines
         self.poller.journal.record_events(

@@ -32,17 +32,13 @@ class MachineObservation(NamedTuple):
     ready_at: datetime | None = None
 
 
-def observe_machines(poll: Poll, before: Mapping[str, MachineObservation]) -> dict[str, MachineObservation]:
-    """Return the supervised machines by name, oldest first. One that stays Ready keeps its observation of `before`."""
+def observe_machines(poll: Poll) -> dict[str, MachineObservation]:
+    """Return the supervised machines by name, oldest first."""
     available_uids = find_available_uids(poll.snapshot)
     observations = {}
     for machine in sorted(poll.machines, key=attrgetter("created_at")):
-        observation = before.get(machine.name)
-        if machine.uid not in available_uids:
-            observation = _build_observation(machine, _machine_state(machine, poll), poll)
-        elif not observation or observation.state is not MachineState.READY or observation.pool != machine.pool:
-            observation = _build_observation(machine, MachineState.READY, poll)
-        observations[machine.name] = observation
+        state = MachineState.READY if machine.uid in available_uids else _machine_state(machine, poll)
+        observations[machine.name] = _build_observation(machine, state, poll)
     return observations
 
 
