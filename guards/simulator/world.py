@@ -52,6 +52,7 @@ class World(ClusterState):
         timings: Timings = METAL,
         paces: Mapping[str, Timings] | None = None,
         version: str = INITIAL_TEMPLATE.version,
+        worker_versions: Mapping[str, str] | None = None,
         cluster: str = "homelab",
         control_plane: str = "",
         namespace: str = "default",
@@ -64,8 +65,9 @@ class World(ClusterState):
 
         `workers` maps MachineDeployment names to replicas, and `paces` maps pool names to their own timings.
         `control_plane` names the control plane (default: the cluster's name plus `-cp`). `version` is the
-        Kubernetes version of all machines. `enforce` installs the admission gate and the RolloutPermit. `provider` is
-        talos, talos-community or kubeadm, and `provider_line` selects a later release of the first two.
+        Kubernetes version of each pool that `worker_versions` omits. `enforce` installs the admission gate and the
+        RolloutPermit. `provider` is talos, talos-community or kubeadm, and `provider_line` selects a later release of
+        the first two.
         """
         super().__init__(seed, timings, paces or {}, namespace, start)
         if workers is None:
@@ -85,7 +87,7 @@ class World(ClusterState):
         self.provider_line = provider_line
 
         self.cluster = _create_cluster(self, cluster, control_plane or f"{cluster}-cp")
-        self._create_pools(control_planes, workers, version)
+        self._create_pools(control_planes, workers, version, worker_versions or {})
         self._start_provider()
         if enforce:
             permits.install_gate(self)
@@ -93,13 +95,16 @@ class World(ClusterState):
         self.advance(-self.engine.elapsed_seconds)
         self.changed.clear()  # creating the cluster does not count as a change
 
-    def _create_pools(self, control_planes: int, workers: Mapping[str, int], version: str) -> None:
+    def _create_pools(
+        self, control_planes: int, workers: Mapping[str, int], version: str, worker_versions: Mapping[str, str]
+    ) -> None:
         template = replace(INITIAL_TEMPLATE, version=version)
         kind = self.cluster.control_plane_kind
         self.control_plane = _create_pool(self, kind, self.cluster.control_plane, control_planes, template)
         _create_machines(self, self.control_plane, owner=self.control_plane)
         for name, replicas in workers.items():
-            pool = _create_pool(self, "MachineDeployment", name, replicas, replace(template, config=f"{name}-1"))
+            worker_template = replace(template, version=worker_versions.get(name, version), config=f"{name}-1")
+            pool = _create_pool(self, "MachineDeployment", name, replicas, worker_template)
             _create_machines(self, pool, owner=create_machine_set(self, pool, replicas))
 
     def _start_provider(self) -> None:

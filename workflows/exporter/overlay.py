@@ -19,7 +19,7 @@ from pathlib import PurePosixPath
 
 from workflows import template
 from workflows.exporter.checksums import format_checksums, group_by_pool
-from workflows.exporter.pool_files import CLUSTER_FILES, build_cluster_files
+from workflows.exporter.pool_files import CLUSTER_FILES, build_cluster_files, cluster_file_names
 from workflows.manifests import argocd, backstop, kustomize, monitoring, rbac, settings, sizes
 from workflows.manifests.admission import health, objects
 from workflows.manifests.argo.template_text import format_workflow_template
@@ -209,7 +209,7 @@ def _argo_kustomization(site: Site) -> Manifest:
 def _cluster_kustomizations(site: Site) -> Iterator[tuple[str, Manifest]]:
     for cluster in site.clusters:
         if cluster.overlay:
-            yield cluster.overlay, kustomize.kustomization(*CLUSTER_FILES)
+            yield cluster.overlay, kustomize.kustomization(*cluster_file_names(cluster))
 
 
 def _kustomization_path(folder: str) -> PurePosixPath:

@@ -64,6 +64,7 @@ class BadPatches(SiteError):
     """A pool's versions or Talos patches would break a machine, or replace one unintentionally. Nothing was written."""
 
     def __init__(self, problems: Sequence[str]) -> None:
+        self.problems = problems
         noun = "error" if len(problems) == 1 else "errors"
         heading = f"Exported pools: {len(problems)} {noun}. Nothing was written."
         super().__init__("\n  ".join([heading, *problems]) + "\nNext: edit them, then capi-rollout export --diff")

@@ -33,7 +33,11 @@ def build_cluster_files(site: Site, cluster: Cluster) -> dict[str, list[Manifest
         _WORKER_POOL_FILE: [machine_deployment(cluster, pool) for pool in cluster.workers],
         CONTROL_PLANE_FILE: [talos_control_plane(cluster, cluster.control_plane, talos)],
     }
-    return {f"{cluster.overlay}/{name}": documents for name, documents in documents_by_name.items()}
+    return {f"{cluster.overlay}/{name}": documents_by_name[name] for name in cluster_file_names(cluster)}
+
+
+def cluster_file_names(cluster: Cluster) -> tuple[str, ...]:
+    return CLUSTER_FILES if cluster.workers else (CONTROL_PLANE_FILE,)
 
 
 def build_pool_files(site: Site) -> dict[PurePosixPath, Pools]:

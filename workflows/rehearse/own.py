@@ -1,7 +1,7 @@
 """Setup of a rehearsal: a simulated commit on the user's cluster or the example, with the requested faults.
 
-The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: a simulation in which
-the commit has just been applied, and the parameters of the run that `play.perform` then starts.
+The input is a `Blueprint`, which describes the cluster's pools. The result is a `PreparedRun`: the `upgrade` with its
+faults, which `play.perform` then starts.
 
 `rehearse NAME` calls `prepare_example`, and a rehearsal of the user's own cluster calls `commit_play`.
 
@@ -10,38 +10,27 @@ the first worker pool that the commit changes. An invalid choice raises ValueErr
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
-from guards.kube.capi.control_planes.registry import ANY_PROVIDER
 from guards.parameters import DEFAULT_REMEDIATIONS, Parameters, Scope
-from guards.shared.argo.hooks import Phase, parse_hooks, select_hook_names
+from guards.shared.argo.hooks import Phase, select_hook_names
 from guards.shared.messages.text import did_you_mean
-from guards.shared.versions import Version, scan_version
+from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.catalogue import FAULTS
 from guards.simulator.rehearsals.fault import Fault, FaultContext, first_successor_name
 from guards.simulator.rehearsals.scenarios import SCENARIOS
-from guards.simulator.simulation import Simulation
-from guards.simulator.state import KUBEADM, SIDEROLABS
-from guards.simulator.world import START_TIME
+from guards.simulator.state import KUBEADM
 from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool
 from workflows.rehearse.invocation import Invocation, format_flags
-from workflows.rehearse.play import (
-    EXAMPLE_PARAMETERS,
-    PreparedRun,
-    apply_sync_period,
-    build_run_parameters,
-    may_remediate,
-    omit_unsimulated,
-    prepare_scenario,
-)
+from workflows.rehearse.play import EXAMPLE_PARAMETERS, PreparedRun, prepare_scenario
+from workflows.rehearse.upgrade import Upgrade, start_upgrade
 
 EXAMPLE_CLUSTER = Blueprint(
     cluster="homelab",
     control_plane=Pool(name="homelab-cp"),
     workers=(Pool(name="homelab-workers"),),
-    parameters=EXAMPLE_PARAMETERS,
+    parameters=EXAMPLE_PARAMETERS | {"enforce": "true", "preconditions": WORKLOADS_ENTRY},
 )
 
 FAULTS_BY_RULE = {fault.rule: fault for fault in reversed(FAULTS.values()) if fault.rule}
@@ -65,17 +54,18 @@ def prepare_example(name: str, settings: Settings) -> PreparedRun:
     fault = _find_fault(name, noun="scenario", other_names=SCENARIOS)
     replicas = fault.required_replicas or DEFAULT_POOL_SIZE  # some faults need a pool of a certain size
     control_plane = EXAMPLE_CLUSTER.control_plane.model_copy(update={"replicas": replicas})
-    cluster = EXAMPLE_CLUSTER.model_copy(update={"control_plane": control_plane, "enforce": not fault.needs_watch_mode})
+    parameters = {**EXAMPLE_CLUSTER.parameters, "enforce": "false" if fault.needs_watch_mode else "true"}
+    cluster = replace(EXAMPLE_CLUSTER, control_plane=control_plane, parameters=parameters)
     pool = control_plane if fault.scope == Scope.CONTROL_PLANE else EXAMPLE_CLUSTER.workers[0]
 
-    simulation, parameters = _build_simulation(cluster, [_FaultInjection(fault, pool)], [pool], settings)
+    upgrade = _start_with_faults(cluster, [_FaultInjection(fault, pool)], [pool], settings, has_real_pace=True)
     return PreparedRun(
         name=fault.name,
         summary=fault.description,
         invocation=Invocation((name,), settings.parameter_overrides),
         seed=settings.seed,
-        simulation=simulation,
-        parameters=parameters,
+        simulation=upgrade.world,
+        parameters=upgrade.parameters,
     )
 
 
@@ -90,21 +80,23 @@ def commit_play(
     selection = {name: value for name, value in settings.parameter_overrides.items() if name in ("scope", "pools")}
     pools = _select_changed_pools(blueprint, Parameters.model_validate(selection | {"clusterName": "any"}).scope, only)
     injections = [_parse_fault(fault, blueprint, pools) for fault in faults]
-    summary = _describe_rehearsal(blueprint, pools, injections, settings.parameter_overrides)
+    upgrade = _start_with_faults(blueprint, injections, pools, settings, has_real_pace=False)
+    summary = _describe_commit(blueprint, pools, injections)
+    summary += _parameter_note(blueprint, injections, settings.parameter_overrides)
+    summary += _describe_assumptions(upgrade)
 
     arguments = list(source)
     if only:
         arguments.append(f"--only {only}")
     arguments += [f"--fault {fault}" for fault in faults]
 
-    simulation, parameters = _build_simulation(blueprint, injections, pools, settings)
     return PreparedRun(
         name=blueprint.cluster,
         summary=summary,
         invocation=Invocation(tuple(arguments), settings.parameter_overrides),
         seed=settings.seed,
-        simulation=simulation,
-        parameters=parameters,
+        simulation=upgrade.world,
+        parameters=upgrade.parameters,
     )
 
 
@@ -113,48 +105,41 @@ class _FaultInjection(NamedTuple):
     pool: Pool
 
 
-def _build_simulation(
-    blueprint: Blueprint, injections: Sequence[_FaultInjection], pools: Sequence[Pool], settings: Settings
-) -> tuple[Simulation, Parameters]:
-    """Return a simulation with an upgrade of `pools` and the faults, and the parameters of its run."""
-    parameters = build_run_parameters(_merge_parameter_values(blueprint, injections, settings.parameter_overrides))
-    simulation = start_upgrade(blueprint, pools, parameters, seed=settings.seed, api=settings.capi_api_version)
-    for fault, pool in injections:
-        stuck_seconds = parameters.stuck_after.total_seconds()
-        fault.inject(FaultContext(simulation, simulation.pool(pool.name), stuck_seconds))
-    return simulation, parameters
-
-
-def start_upgrade(  # noqa: PLR0913 - the simulator's options
+def _start_with_faults(
     blueprint: Blueprint,
+    injections: Sequence[_FaultInjection],
     pools: Sequence[Pool],
-    parameters: Parameters,
+    settings: Settings,
     *,
-    seed: int = 0,
-    api: str = "v1beta2",
-    start: datetime = START_TIME,
-) -> Simulation:
-    """Return a simulation in which a commit has just upgraded `pools` to the next Kubernetes patch release."""
-    provider = parameters.control_plane_provider
-    simulation = blueprint.create_simulation(
-        seed,
-        api,
-        remediator=may_remediate(parameters),
-        enforce=parameters.enforce,
-        provider=SIDEROLABS if provider == ANY_PROVIDER else provider,
-        start=start,
+    has_real_pace: bool,
+) -> Upgrade:
+    upgrade = start_upgrade(
+        _adapt_to_faults(blueprint, injections),
+        pools,
+        settings.parameter_overrides,
+        seed=settings.seed,
+        api=settings.capi_api_version,
+        has_real_pace=has_real_pace,
     )
-    simulation.shares_objects = True  # the steps only read them
-    apply_sync_period(simulation, parameters)
-    for pool in pools:
-        simulation.change_pool_spec(pool.name, version=_next_patch(blueprint.version))
-    return simulation
+    stuck_seconds = upgrade.parameters.stuck_after.total_seconds()
+    for fault, pool in injections:
+        fault.inject(FaultContext(upgrade.world, upgrade.world.pool(pool.name), stuck_seconds))
+    return upgrade
 
 
-def _next_patch(version: str) -> str:
-    """Return the next patch release, or the next minor version if a snapshot names no patch."""
-    *leading, last = scan_version(version)
-    return Version(*leading, last + 1).tag
+def _adapt_to_faults(blueprint: Blueprint, injections: Sequence[_FaultInjection]) -> Blueprint:
+    """Return the cluster with the run parameters that the faults need."""
+    values = dict(blueprint.parameters)
+    can_remediate = blueprint.can_remediate
+    for fault, pool in injections:
+        is_remediation_off = not can_remediate or values.get("maxRemediations", "0") == "0"
+        if fault.allows_remediation and is_remediation_off:
+            can_remediate = True
+            values["maxRemediations"] = DEFAULT_REMEDIATIONS
+        successor = first_successor_name(pool.name, pool.replicas)
+        for name, template in fault.parameters.items():
+            values[name] = template.format(newcomer=successor)
+    return replace(blueprint, parameters=values, can_remediate=can_remediate)
 
 
 # The user's choice of faults and pools
@@ -174,15 +159,18 @@ def _parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool])
     name, _, target_name = text.partition("@")
     fault = _find_fault(name)
     targets = _pools_by_target(blueprint)
-    if fault.needs_talos and blueprint.control_plane_provider == KUBEADM:
+    if fault.needs_talos and blueprint.provider == KUBEADM:
         raise ValueError(f"--fault {text}: needs a Talos cluster, and {blueprint.cluster} uses kubeadm")
     if target_name and target_name not in targets:
         hint = _suggest_pool(target_name, list(targets))
         raise ValueError(f"--fault {text}: {blueprint.cluster} has no pool {target_name!r}{hint}")
 
-    # A fault without a scope fits every pool, and so does a flag without `@POOL`.
-    pools_in_scope = targets.get(fault.scope, blueprint.pools)
-    requested_pools = targets.get(target_name, blueprint.pools)
+    # A fault without a scope fits every pool, and so does a flag without `@POOL`. Workers are tried first.
+    pools = (*targets[Scope.WORKERS], blueprint.control_plane)
+    pools_in_scope = targets.get(fault.scope, pools)
+    requested_pools = targets.get(target_name, pools)
+    if not (pools_in_scope and requested_pools):
+        raise ValueError(f"--fault {text}: {blueprint.cluster} has no workers")
     candidates = [pool for pool in pools_in_scope if pool in requested_pools]
     if not candidates:
         raise ValueError(f"--fault {text}: applies to {fault.scope} only; use {name}@{fault.scope}")
@@ -200,14 +188,14 @@ def _parse_fault(text: str, blueprint: Blueprint, changed_pools: Sequence[Pool])
 
 def _pools_by_target(blueprint: Blueprint) -> dict[str, tuple[Pool, ...]]:
     """Return each valid target of `--fault NAME@TARGET`, with the pools that it selects."""
-    scopes = {str(Scope.WORKERS): blueprint.workers, str(Scope.CONTROL_PLANE): (blueprint.control_plane,)}
+    scopes = {str(scope): blueprint.pools_in(scope) for scope in (Scope.WORKERS, Scope.CONTROL_PLANE)}
     return scopes | {pool.name: (pool,) for pool in blueprint.pools}
 
 
 def _select_changed_pools(blueprint: Blueprint, scope: str, only: str | None) -> tuple[Pool, ...]:
     """Return the pools that the commit changes: the one named by `only`, or else all in `scope`. Raises ValueError."""
     if only is None:
-        return _pools_by_target(blueprint).get(scope, blueprint.pools)
+        return blueprint.pools_in(scope)
 
     pools_by_name = {pool.name: pool for pool in blueprint.pools}
     if only not in pools_by_name:
@@ -221,70 +209,40 @@ def _suggest_pool(name: str, known_names: list[str]) -> str:
     return did_you_mean(name, known_names) or f", known: {', '.join(known_names)}"
 
 
-# The run's parameters
-
-
-def _merge_parameter_values(
-    blueprint: Blueprint, injections: Sequence[_FaultInjection], overrides: Mapping[str, str]
-) -> dict[str, str]:
-    """Return the cluster's own parameters, overridden by those that the faults need, and then by the user's."""
-    values = omit_unsimulated(blueprint.run_parameters())
-    for fault, pool in injections:
-        is_remediation_off = values.get("maxRemediations", "0") == "0"
-        if fault.allows_remediation and is_remediation_off:
-            values["maxRemediations"] = DEFAULT_REMEDIATIONS
-        successor = first_successor_name(pool.name, pool.replicas)
-        for name, template in fault.parameters.items():
-            values[name] = template.format(newcomer=successor)
-    return values | dict(overrides)
-
-
 # The title
 
 
-def _describe_rehearsal(
-    blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[_FaultInjection], overrides: Mapping[str, str]
-) -> str:
-    """Name the changed pools, the faults and the assumptions: "a commit replaces homelab-cp (3), gpu (2, exempt)"."""
-    sizes = []
-    control_plane_first = sorted(pools, key=lambda pool: pool is not blueprint.control_plane)
-    for pool in control_plane_first:
-        exemption = ", exempt" if pool.exempt else ""
-        sizes.append(f"{pool.name} ({pool.replicas}{exemption})")
-
-    summary = f"a commit replaces {', '.join(sizes)}"
-    for fault, pool in injections:
-        summary += f"; {fault.description} ({pool.name})"
-    summary += _parameter_note(blueprint, injections, overrides)
-    if overrides.get("enforce") != "false":
-        summary += _describe_assumptions(blueprint)
-    return summary
+def _describe_commit(blueprint: Blueprint, pools: Sequence[Pool], injections: Sequence[_FaultInjection]) -> str:
+    """Name the changed pools and the faults: "a commit replaces homelab-cp (3), gpu (2, exempt)"."""
+    sizes = [f"{pool.name} ({pool.replicas}{', exempt' if blueprint.is_exempt(pool) else ''})" for pool in pools]
+    faults = "".join(f"; {fault.description} ({pool.name})" for fault, pool in injections)
+    return f"a commit replaces {', '.join(sizes) or 'no machine'}{faults}"
 
 
-def _describe_assumptions(blueprint: Blueprint) -> str:
-    """Return the clauses that name what a gated rehearsal leaves out."""
+def _describe_assumptions(upgrade: Upgrade) -> str:
+    """Return the clauses that name what the rehearsal takes for granted."""
+    parameters = upgrade.parameters
     text = ""
-    if blueprint.hooks:
-        hooks = parse_hooks(blueprint.hooks)
-        names: list[str] = []
-        for phase in Phase:
-            names += select_hook_names(hooks, phase, hooks.keys())
-        unique_names = ", ".join(dict.fromkeys(names))
-        text += f"; assuming that the hooks succeed, without executing them ({unique_names})"
-    if blueprint.checks:
-        text += f"; assuming that the health checks pass at once ({', '.join(blueprint.checks)})"
-    if blueprint.windows:
-        text += f"; ignoring the maintenance windows ({blueprint.windows}), which `plan` checks"
+    if hooks := parameters.hooks:
+        names = dict.fromkeys(name for phase in Phase for name in select_hook_names(hooks, phase, hooks.keys()))
+        text += f"; assuming that the hooks succeed, without executing them ({', '.join(names)})"
+    if checks := parameters.checks:
+        text += f"; assuming that the health checks pass at once ({', '.join(check.key for check in checks)})"
+    if parameters.windows and parameters.enforce:
+        start = f"{upgrade.world.now():%A at %H:%M} UTC"
+        text += f"; starting on a {start}, with the maintenance windows ({upgrade.values['windows']})"
     return text
 
 
 def _parameter_note(blueprint: Blueprint, injections: Sequence[_FaultInjection], overrides: Mapping[str, str]) -> str:
     """Return a note on the run parameters that the faults change, or "" if they change none."""
-    without_faults = _merge_parameter_values(blueprint, (), overrides)
-    with_faults = _merge_parameter_values(blueprint, injections, overrides)
-    provider = with_faults.pop("controlPlaneProvider", None)  # `rehearse` has no flag for it
-    changed_values = {name: value for name, value in with_faults.items() if without_faults.get(name) != value}
+    adapted = _adapt_to_faults(blueprint, injections)
+    changed_values = {
+        name: value
+        for name, value in adapted.parameters.items()
+        if blueprint.parameters.get(name) != value and name not in (*overrides, "controlPlaneProvider")
+    }
     changes = format_flags(changed_values)
-    if provider != blueprint.control_plane_provider:
-        changes.append(f"controlPlaneProvider {provider or SIDEROLABS}")
+    if adapted.provider != blueprint.provider:  # `rehearse` has no flag for it
+        changes.append(f"controlPlaneProvider {adapted.provider}")
     return f"; simulated with {' '.join(changes)}" if changes else ""

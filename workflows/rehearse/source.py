@@ -24,29 +24,26 @@ from guards.kube.capi.teardown import read_drain_timeout
 from guards.kube.errors import Forbidden, NotFound, NotServed, UnknownApi
 from guards.kube.fields import get_str
 from guards.kube.ports import ManagementCluster, Object
-from guards.parameters import Parameters, Scope
+from guards.parameters import KNOBS, Parameters, Scope
 from guards.shared.durations import format_duration
 from guards.shared.files import may_exist
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.shared.preconditions import WORKLOADS_ENTRY
-from guards.simulator.state import SIMULATED_PROVIDERS
 from workflows.live.progress import PoolTimings, Source
-from workflows.rehearse.blueprint import (
-    BadSnapshot,
-    Blueprint,
-    Pool,
+from workflows.rehearse.blueprint import DEFAULT_POOL_SIZE, Blueprint, Pool, version_or_default, with_unique_name
+from workflows.rehearse.configured import (
     blueprint_from_site,
-    read_snapshot,
-    simulated_run_parameters,
-    unique_pool_name,
-    version_or_default,
-    write_snapshot,
+    configured_parameters,
+    configured_sizes,
+    require_exportable_pools,
 )
 from workflows.rehearse.own import EXAMPLE_CLUSTER, Settings, commit_play
 from workflows.rehearse.play import PreparedRun
-from workflows.site import Site
+from workflows.rehearse.snapshot import BadSnapshot, read_snapshot, write_snapshot
+from workflows.rehearse.upgrade import require_simulated_provider
+from workflows.site import Site, SiteError
 from workflows.terminal.console import print_message
 from workflows.terminal.options import DEFAULT_SITE_FILE, ClusterOptions, load_site
 from workflows.terminal.problem import CommandError
@@ -142,21 +139,19 @@ class ClusterSource:
             print_message(f"{problem}; using the default parameters")
             return {"enforce": "true", "preconditions": WORKLOADS_ENTRY}
         print_message(f"{problem}; using the parameters in {self.options.site or DEFAULT_SITE_FILE}")
-        parameters = target.parameters
-        return simulated_run_parameters(site, parameters.cluster_namespace, parameters.cluster_name)
+        values = configured_parameters(site, target.parameters.cluster_namespace, target.parameters.cluster_name)
+        return values if site.remediation.enabled else values | {"maxRemediations": "0"}
 
-    def _load_site_if_any(self) -> Site | None:
-        if self.options.site:
-            return load_site(self.options.site)
-        if may_exist(DEFAULT_SITE_FILE):
-            return load_site(DEFAULT_SITE_FILE)
+    def _load_site_if_any(self, *, for_export: bool = False) -> Site | None:
+        if self.options.site or may_exist(DEFAULT_SITE_FILE):
+            return load_site(self.options.site or DEFAULT_SITE_FILE, for_export=for_export)
         return None
 
     def _from_config(self) -> Blueprint:
         """Return the cluster as the config file describes it, and print the pool sizes that had to be assumed."""
         parameters = self.options.resolve_target().parameters
         key = f"{parameters.cluster_namespace}/{parameters.cluster_name}"
-        site = self._load_site_if_any()
+        site = self._load_site_if_any(for_export=True)
         if site is None:
             raise CommandError(Exit.USAGE, f"no config file describes {key}. {_FROM_CLUSTER_HINT}")
 
@@ -168,11 +163,16 @@ class ClusterSource:
             message = f"{path} has no cluster {key}{hint} {_FROM_CLUSTER_HINT}, or correct --cluster"
             raise CommandError(Exit.USAGE, message)
 
-        blueprint, assumed_sizes = blueprint_from_site(site, cluster)
-        if assumed_sizes:
-            sizes = ", ".join(assumed_sizes)
-            print_message(f"{path} does not list the pools of {cluster.name}; assuming {sizes}. {_FROM_CLUSTER_HINT}")
-        return blueprint
+        try:
+            require_exportable_pools(site, cluster)
+        except SiteError as error:
+            raise CommandError(Exit.USAGE, str(error)) from error
+
+        sizes = configured_sizes(cluster)
+        if assumed := ", ".join(name for name, size in sizes.items() if size is None):
+            assumption = f"assuming {DEFAULT_POOL_SIZE} machines each in {assumed}"
+            print_message(f"{path} does not list the pools of {cluster.name}; {assumption}. {_FROM_CLUSTER_HINT}")
+        return blueprint_from_site(site, cluster, sizes)
 
 
 def prepare_upgrades(
@@ -194,14 +194,7 @@ def prepare_upgrades(
 def _load_blueprint(source: ClusterSource) -> Blueprint:
     """Return the description of the cluster. Refuse an unsupported provider, and warn of a large cluster."""
     blueprint = source.load_blueprint()
-    provider = blueprint.control_plane_provider
-    if provider not in (None, *SIMULATED_PROVIDERS):
-        raise CommandError(
-            Exit.REFUSED,
-            f"{blueprint.cluster} has controlPlaneProvider {provider}; only {', '.join(SIMULATED_PROVIDERS)} can be "
-            f"simulated. Next: capi-rollout plan --cluster {blueprint.namespace}/{blueprint.cluster}",
-        )
-
+    require_simulated_provider(blueprint)
     machines = sum(pool.replicas for pool in blueprint.pools)
     if machines > _MANY_MACHINES:
         print_message(
@@ -238,24 +231,19 @@ def _read_blueprint(client: Client, target: Parameters, run_parameters: dict[str
         reason = snapshot.control_plane_kind_error or "no control plane"
         raise CommandError(Exit.REFUSED, f"Cluster {target.cluster_name}: {reason}. Next: kubectl get {CLUSTERS} -A")
     (live_control_plane,) = control_planes
-    control_plane = _convert_pool(snapshot, live_control_plane)
-
-    workers = []
-    for live_pool in snapshot.pools_in_scope(Scope.WORKERS):
-        if live_pool.replicas:
-            pool = _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
-            unique_name = unique_pool_name(pool.name, control_plane)
-            workers.append(pool.model_copy(update={"name": unique_name}))
-
-    blueprint = Blueprint(
+    workers = tuple(
+        _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))
+        for live_pool in snapshot.pools_in_scope(Scope.WORKERS)
+        if live_pool.replicas
+    )
+    return Blueprint(
         cluster=target.cluster_name,
         namespace=target.cluster_namespace,
         version=version_or_default(live_control_plane.version),
-        control_plane=control_plane,
-        workers=tuple(workers),
+        control_plane=with_unique_name(_convert_pool(snapshot, live_control_plane), workers),
+        workers=workers,
+        parameters=run_parameters | {"controlPlaneProvider": live_control_plane.provider},
     )
-    provider_parameter = {"controlPlaneProvider": live_control_plane.provider}
-    return blueprint.with_run_parameters(run_parameters | provider_parameter)
 
 
 def _name_and_drain_timeout(deployment: Object) -> tuple[str, timedelta | None]:
@@ -293,13 +281,18 @@ def _deletion_time(live_pool: LivePool, measured: timedelta | None) -> timedelta
 
 
 def _read_applied_parameters(cluster: ManagementCluster, namespace: str, target: Parameters) -> dict[str, str] | None:
-    """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read."""
+    """Return the run parameters that the applied WorkflowTemplate gives this cluster, or None if it cannot be read.
+
+    Those at their default are left out, as they are in a config file.
+    """
     try:
         template = cluster.get(WORKFLOW_TEMPLATE_KIND, namespace, WORKFLOW_TEMPLATE)
         read_config_map = config_map_reader(cluster, namespace)
         values = read_installed_parameters(template, target.cluster_namespace, target.cluster_name, read_config_map)
     except Forbidden, NotFound, NotServed, UnknownApi:
         return None
+    defaults = {spec.name: spec.default for spec in KNOBS}
+    values = {name: value for name, value in values.items() if value != defaults.get(name)}
     # Where the template leaves the deadline to Argo, the simulated steps apply it.
     deadline = read_active_deadline(template)
-    return {"deadline": format_duration(deadline), **values} if deadline else dict(values)
+    return {"deadline": format_duration(deadline), **values} if deadline else values

@@ -21,7 +21,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
-from typing import Self
 
 from guards.core.verdict import Decision, Result, Wait
 from guards.exits import Exit
@@ -61,13 +60,6 @@ _FIRST_BACKOFF_SECONDS = 5
 _MAX_BACKOFF_SECONDS = 60
 
 
-class _SharedNodes(dict[str, Object]):
-    """A Workflow's nodes, which the steps only read. Copying them for each request would dominate the time."""
-
-    def __deepcopy__(self, memo: object) -> Self:
-        return self
-
-
 class SimulatedWorkflow(SimulatedRounds):
     """One run, with Argo's part in it: the order of the steps, and a node for each."""
 
@@ -76,7 +68,7 @@ class SimulatedWorkflow(SimulatedRounds):
     def __init__(self, surroundings: SimulatedEnvironment, parameters: Parameters) -> None:
         self.cluster = surroundings.world
         self.parameters = parameters
-        self.nodes = _SharedNodes()
+        self.nodes = {}
         self.log_lines: list[Line] = []
         self.decision = ""  # of the first preflight
         self.is_held = False  # the run would wait forever

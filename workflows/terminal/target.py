@@ -62,7 +62,7 @@ def build_target(
     cluster_name = arguments["clusterName"]
     site_defaults = site.parameters_of(arguments["clusterNamespace"], cluster_name) if site else {}
     _check_replacement(arguments)
-    arguments = _rename_control_plane(arguments, _find_control_plane_name(site, arguments))
+    arguments = rename_control_plane(arguments, _find_control_plane_name(site, arguments))
     parameters = parse_run_parameters(site_defaults | arguments, hints)
     if "pools" in arguments and not parameters.pools:  # such as an unset shell variable, which must not mean all pools
         raise CommandError(Exit.USAGE, "pools has no name. Next: name a pool, or leave it out to roll out all")
@@ -123,14 +123,15 @@ def with_control_plane_name(target: Target, name: str) -> Target:
     """Return the target with `control-plane` in place of that pool's own name, which a run does not accept."""
     if name not in target.parameters.pools:
         return target
-    arguments = _rename_control_plane(target.arguments, name)
+    arguments = rename_control_plane(target.arguments, name)
     selection = parse_run_parameters(arguments)
     return replace(
         target, arguments=arguments, parameters=target.parameters.with_scope(selection.scope, selection.pools)
     )
 
 
-def _rename_control_plane(arguments: dict[str, str], name: str) -> dict[str, str]:
+def rename_control_plane(arguments: dict[str, str], name: str) -> dict[str, str]:
+    """Return the arguments with `control-plane` in place of `name` among their `pools`."""
     names = arguments.get("pools", "").replace(",", " ").split()
     if name not in names:
         return arguments

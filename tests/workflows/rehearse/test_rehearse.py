@@ -15,9 +15,10 @@ from tests.support.cli.fakeapi import kubeconfig
 from tests.support.cli.fixtures import Run
 from tests.support.cli.simulated import TEMPLATE, Cluster
 from workflows.cli import app
-from workflows.rehearse.blueprint import Blueprint
+from workflows.rehearse.blueprint import Blueprint, Pool
 from workflows.rehearse.rehearsal import Frame, ServerSlot
 from workflows.rehearse.show import render_table
+from workflows.rehearse.snapshot import write_snapshot
 
 SNAPSHOT = {
     "cluster": "prod",
@@ -93,7 +94,7 @@ def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
     result = run("rehearse", "--site", "rollout.yaml")
     assert result.exit_code == 0
-    assert "3 control-plane machines, 3 workers" in result.stderr
+    assert "3 machines each in control-plane, homelab-workers" in result.stderr
     result = run("rehearse", "--cluster", "lab")
     assert result.exit_code == 2
     assert "default/lab" in result.stderr
@@ -211,13 +212,15 @@ def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshot
     assert "[parallel-deployments]" in run(*flags, "--no-enforce").stdout
 
 
-def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order() -> None:
-    saved = Blueprint.model_validate(SNAPSHOT).with_run_parameters(
-        {"enforce": "true", "workerOrder": "one", "preconditions": "images,workloads"}
-    )
-    assert saved.enforce is True
-    assert [pool.name for pool in saved.workers] == ["one", "cpu", "gpu"]
-    assert saved.parameters == {}
+def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order(tmp_path: Path) -> None:
+    parameters = {"enforce": "true", "workerOrder": "one", "preconditions": "images,workloads"}
+    workers = tuple(Pool(name=name) for name in ("gpu", "one", "cpu"))
+    blueprint = Blueprint(cluster="prod", control_plane=Pool(name="prod"), workers=workers, parameters=parameters)
+    write_snapshot(blueprint, tmp_path / "prod.yaml")
+    saved = yaml.safe_load((tmp_path / "prod.yaml").read_text())
+    assert saved["enforce"] is True
+    assert [pool["name"] for pool in saved["workers"]] == ["one", "cpu", "gpu"]
+    assert saved["parameters"] == {}
 
 
 @pytest.mark.thorough

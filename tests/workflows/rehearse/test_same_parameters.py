@@ -12,10 +12,12 @@ from guards.parameters import KNOBS, PER_RUN_PARAMETERS, Parameters
 from tests.support.site import only_line
 from workflows import simulate, workflow_template
 from workflows.doctor.checks.sync_period import RECOMMENDED_PERIOD
-from workflows.rehearse.blueprint import Blueprint, blueprint_from_site, read_snapshot, write_snapshot
+from workflows.rehearse.blueprint import Blueprint
+from workflows.rehearse.configured import blueprint_from_site, configured_sizes
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import EXAMPLE_PARAMETERS, perform, rehearse_scenario
 from workflows.rehearse.show import print_rehearsal
+from workflows.rehearse.snapshot import read_snapshot, write_snapshot
 from workflows.rehearse.source import _read_applied_parameters
 from workflows.rehearse.workflow import SimulatedWorkflow
 from workflows.site import Site
@@ -63,7 +65,6 @@ parameters:
 OF_THE_POD = {"siteValues", "contract", "workflowName", "workflowNamespace", "workflowUid", "nodeName"}
 SETTINGS = {spec.name: spec.field_name for spec in KNOBS if spec.name not in {*PER_RUN_PARAMETERS, *OF_THE_POD}}
 UNSIMULATED = {"preconditions", "requiredConditions", "rebootFreed"}
-REHEARSAL = UNSIMULATED | {"windows", "checks"}  # the checks are stand-ins
 
 
 def config(text: str) -> Site:
@@ -75,7 +76,7 @@ def exported(site: Site) -> Parameters:
 
 
 def blueprint_of(site: Site) -> Blueprint:
-    return blueprint_from_site(site, site.clusters[0])[0]
+    return blueprint_from_site(site, site.clusters[0], configured_sizes(site.clusters[0]))
 
 
 def prepared(blueprint: Blueprint):
@@ -110,10 +111,7 @@ def test_simulate_has_the_exported_parameters(real: Parameters, monkeypatch: pyt
 
 def test_rehearse_has_the_exported_parameters(real: Parameters) -> None:
     run = prepared(blueprint_of(config(EVERY_PARAMETER)))
-    assert differences(real, run.parameters) == REHEARSAL
-    assert [(each.key, each.stable_seconds) for each in run.parameters.checks] == [
-        (each.key, each.stable_seconds) for each in real.checks
-    ]
+    assert differences(real, run.parameters) == UNSIMULATED
     assert run.simulation.sync_period_seconds == 120
 
 
@@ -122,7 +120,11 @@ def test_snapshot_keeps_the_parameters_that_name_no_host_or_secret(real: Paramet
     write_snapshot(blueprint_of(config(EVERY_PARAMETER)), path)
     assert "private" not in path.read_text()
     omitted = {"notify", "notifySecret", "waive", "volumes"}
-    assert differences(real, prepared(read_snapshot(path)).parameters) == REHEARSAL | omitted
+    saved = prepared(read_snapshot(path)).parameters
+    assert differences(real, saved) == UNSIMULATED | omitted | {"checks"}  # the checks are stand-ins
+    assert [(each.key, each.stable_seconds) for each in saved.checks] == [
+        (each.key, each.stable_seconds) for each in real.checks
+    ]
 
 
 @pytest.mark.parametrize("mode", ["enforce: false", ""], ids=["watch", "enforce"])

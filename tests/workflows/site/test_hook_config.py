@@ -14,7 +14,7 @@ from workflows.exporter.overlay import render_overlay
 from workflows.manifests import metadata, rbac
 from workflows.manifests.hooks import templates
 from workflows.manifests.metadata import STORAGE_ACCOUNT
-from workflows.rehearse.blueprint import blueprint_from_site
+from workflows.rehearse.configured import configured_sizes
 from workflows.site.sections.clusters import Exempt
 from workflows.site.sections.hooks import RESERVED_ACCOUNTS
 
@@ -198,7 +198,7 @@ def test_pool_config_needs_only_a_name_if_the_clusters_manifests_are_not_generat
     assert "workerOrder" not in parameters
     assert render_overlay(site).keys() == render_overlay(own_manifests(tmp_path, workers=[{"name": "a"}])).keys()
     assert not any("kind: MachineDeployment\nmetadata" in text for text in render_overlay(site).values())
-    assert blueprint_from_site(site, site.clusters[0])[1] == ("3 control-plane machines", "3 machines in storage")
+    assert configured_sizes(site.clusters[0]) == {"control-plane": None, "storage": None}
 
 
 def test_pool_version_and_replicas_are_required_if_export_generates_the_clusters_manifests(tmp_path: Path) -> None:

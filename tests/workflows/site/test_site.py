@@ -98,8 +98,8 @@ CASES: dict[str, tuple[Callable[[Any], Any], str]] = {
         "clusters[0]: overlay 'argo-workflows' is reserved for the orchestrator; choose another folder",
     ),
     "overlay without pools": (
-        lambda d: d["clusters"][0].update(workers=[]),
-        "clusters[0]: an overlay needs controlPlane and at least one entry of workers",
+        lambda d: d["clusters"][0].pop("workers"),
+        "clusters[0]: an overlay needs controlPlane and workers; for a cluster without any, write `workers: []`",
     ),
     "no infrastructure": (
         lambda d: d["clusters"][0].update(infrastructure=[]),

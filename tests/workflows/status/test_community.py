@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.status.world import reader, world
 from workflows.live.output.status_builder import build_status
-from workflows.rehearse.blueprint import blueprint_from_site
+from workflows.rehearse.configured import blueprint_from_site, configured_sizes
 from workflows.rehearse.own import Settings, commit_play
 from workflows.rehearse.play import perform
 from workflows.site import load
@@ -34,7 +34,7 @@ def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> 
     site = load(Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml").model_copy(
         update={"control_plane_provider": provider}
     )
-    blueprint, _ = blueprint_from_site(site, site.clusters[0])
+    blueprint = blueprint_from_site(site, site.clusters[0], configured_sizes(site.clusters[0]))
     rehearsal = perform(commit_play(blueprint, [], blueprint.control_plane.name, Settings({}, 0, "v1beta2"), []))
     assert rehearsal.enforce is True
     assert rehearsal.exit == 0

@@ -6,7 +6,7 @@ The other functions produce warnings for results that could mislead, such as a t
 never happened.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -22,10 +22,9 @@ from guards.simulator.simulation import Simulation
 from workflows.connect.accounts import required_accounts
 from workflows.library.arguments import resolve_target
 from workflows.library.simulation.faults import FaultInjector
-from workflows.library.simulation.pools import select_changed_pools
 from workflows.rehearse.blueprint import Blueprint, Pool
-from workflows.rehearse.own import start_upgrade
 from workflows.rehearse.rehearsal import Line
+from workflows.rehearse.upgrade import Upgrade
 from workflows.site import Cluster, Site, SiteError
 from workflows.site.model import config_file_of
 
@@ -49,7 +48,7 @@ def list_unsimulated_config(site: Site, cluster: Cluster, parameters: Parameters
     }
     # A feature is worth mentioning only if the setting that brings it into play is on.
     names += [feature for feature, setting in setting_by_feature.items() if setting]
-    return [*names, "pool specs other than the size"]
+    return [*names, "pool specs other than the size and the version"]
 
 
 def list_manual_steps(site: Site, cluster: Cluster, parameters: Parameters, *, remediates: bool) -> list[str]:
@@ -73,7 +72,7 @@ def _needs_connection(site: Site, cluster: Cluster) -> bool:
 
 
 def why_submit_is_needed(
-    site: Site, cluster: Cluster, blueprint: Blueprint, changed_pools: list[Pool], parameters: Parameters
+    site: Site, cluster: Cluster, blueprint: Blueprint, changed_pools: Collection[Pool], parameters: Parameters
 ) -> str:
     """Return why neither the Sensor nor the backstop would start the simulated run, or "" if one of them would."""
     if not cluster.trigger:
@@ -82,7 +81,7 @@ def why_submit_is_needed(
         return "events are off, and no backstop starts runs"
 
     if blueprint.control_plane not in changed_pools:
-        has_work = any(not (pool.exempt and parameters.enforce) for pool in changed_pools)
+        has_work = any(not (blueprint.is_exempt(pool) and parameters.enforce) for pool in changed_pools)
         if not has_work:
             return "no machine needs a run"
         if site.backstop_mode != "all":
@@ -160,9 +159,9 @@ def limit_warnings(log: list[Line]) -> Iterator[str]:
             yield f"a real run may not finish: {line.text.strip()}"
 
 
-def full_size_warnings(blueprint: Blueprint, changed_names: list[str] | None, parameters: Parameters) -> list[str]:
+def full_size_warnings(upgrade: Upgrade) -> list[str]:
     """Return the warnings about limits that a run's first poll would give, without simulating the rollout."""
-    world = start_upgrade(blueprint, select_changed_pools(blueprint, parameters.scope, changed_names), parameters)
+    world, parameters = upgrade.world, upgrade.parameters
     snapshot = Observer(world, world, parameters).poll()
     poll = Poll(snapshot, RunState(started_at=snapshot.taken_at), parameters)
     findings = [

@@ -1,7 +1,7 @@
 """The public function `simulate`, with which users test their config file without a cluster.
 
-It builds a simulated cluster (the *world*) from the config, starts an upgrade in it, and runs the real steps against
-it in virtual time. The test's arguments decide how hooks, health checks and approvals turn out.
+It starts the same upgrade as `rehearse --site` in a simulated cluster (the *world*), and runs the real steps against it
+in virtual time. The test's arguments decide how hooks, health checks and approvals turn out.
 """
 
 import os
@@ -21,7 +21,6 @@ from guards.shared.check_specs import Check
 from guards.shared.runs import RunKind
 from guards.shared.speed import rare_garbage_collection
 from guards.simulator.simulation import Simulation
-from guards.simulator.state import SIMULATED_PROVIDERS
 from guards.simulator.world import START_TIME
 from workflows.library.arguments import resolve_target
 from workflows.library.errors import RunError, translate_errors
@@ -34,21 +33,16 @@ from workflows.library.simulation.arguments import (
 )
 from workflows.library.simulation.faults import Fault, FaultInjector
 from workflows.library.simulation.hooks import HookKey, SimulatedHooks
-from workflows.library.simulation.pools import build_blueprint, build_full_size_blueprint, select_changed_pools
+from workflows.library.simulation.pools import merge_sizes, select_changed_pools, without_shrinking
 from workflows.library.simulation.results import MomentRecorder, SimulatedRun
-from workflows.rehearse.blueprint import simulated_run_parameters
-from workflows.rehearse.own import start_upgrade
-from workflows.rehearse.play import build_run_parameters, may_remediate, omit_unsimulated
+from workflows.rehearse.configured import blueprint_from_site, require_exportable_pools
+from workflows.rehearse.play import may_remediate
 from workflows.rehearse.show import format_log
 from workflows.rehearse.surroundings import HookAttempt, SimulatedEnvironment
+from workflows.rehearse.upgrade import start_upgrade
 from workflows.rehearse.workflow import SimulatedWorkflow
-from workflows.site import Cluster, Site
-from workflows.site.model import as_exportable_site
-
-# Polls take most of a simulation's time, so a simulated run polls less often than a real one. Each change and each
-# timer still causes a poll.
-_POLL_INTERVAL = "2m"
-_POLL_LAG_SECONDS = 5.0
+from workflows.site import Site
+from workflows.site.model import as_exportable_site, load
 
 
 def simulate(  # noqa: PLR0913 - all but the first are optional
@@ -68,7 +62,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
 
     Nothing is contacted, and the same arguments give the same result. Checks pass unless a fault says otherwise. Hooks
     that are in neither `hooks` nor `execute` are assumed to succeed. It gives a `UserWarning` if `export` objects to
-    the config, or if the result [may mislead](testing.md#warnings).
+    anything but the pools, or if the result [may mislead](testing.md#warnings).
 
     Args:
         site: The configuration, or the path of its file.
@@ -84,27 +78,23 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         start: When the run starts, with a time zone. Default: Monday, 5 January 2026, 00:00 UTC.
 
     Raises:
-        RunError: The config or an argument is invalid, or the kind of control plane cannot be simulated.
+        RunError: The config or an argument is invalid, `export` refuses the pools, or the provider is not simulated.
     """
     with translate_errors(), rare_garbage_collection():
-        site = as_exportable_site(site)
+        site = load(site, for_export=True) if isinstance(site, str | os.PathLike) else as_exportable_site(site)
         target = resolve_target(site, cluster, parameters, namespace=None)
         if target.parameters.kind is RunKind.REPLACE:
             raise RunError("simulate plays an upgrade, and cannot take replaceMachine. Next: remove that parameter")
         cluster_entry = find_cluster_entry(site, target.parameters)
-        _require_simulated_provider(site, cluster_entry)
-        values = _parameter_values(site, cluster_entry, target.arguments)
-        simulated_parameters = build_run_parameters(values)
+        require_exportable_pools(site, cluster_entry)
 
-        # Build the simulated cluster, and change the version of its pools.
-        blueprint, pools_of_assumed_size = build_blueprint(site, cluster_entry, pools or {})
+        sizes = merge_sizes(cluster_entry, pools or {})
+        blueprint = blueprint_from_site(site, cluster_entry, sizes)
         changed_names = None if changed is None else require_name_list("changed", changed)
-        upgraded_pools = select_changed_pools(blueprint, simulated_parameters.scope, changed_names)
+        upgraded_pools = select_changed_pools(blueprint, target.parameters.scope, changed_names)
         start = START_TIME if start is None else require_utc_time("start", start)
-
-        world = start_upgrade(blueprint, upgraded_pools, simulated_parameters, start=start)
-        if simulated_parameters.enforce:  # in watch mode, a late poll could miss a brief breach of the budget
-            world.wait_lag_seconds = _POLL_LAG_SECONDS
+        upgrade = start_upgrade(blueprint, upgraded_pools, target.arguments, start=start)
+        world, simulated_parameters = upgrade.world, upgrade.parameters
 
         # Decide how the hooks, the checks and the approvals turn out.
         hooks_to_execute = require_name_list("execute", execute)
@@ -118,7 +108,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         )
 
         # The caveats need `target.parameters`, which still has the settings that the simulator cannot honor.
-        not_simulated = [f"size of pool {name}" for name in pools_of_assumed_size]
+        not_simulated = [f"size of pool {name}" for name, size in sizes.items() if size is None]
         not_simulated += caveats.list_unsimulated_config(site, cluster_entry, target.parameters)
         not_simulated += caveats.list_manual_steps(
             site, cluster_entry, target.parameters, remediates=may_remediate(simulated_parameters)
@@ -128,7 +118,7 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         warning_texts = [*caveats.collect_export_warnings(site), *target.flag_warnings]
 
         # Run the steps, and record the state of the machines along the way.
-        recorder = MomentRecorder(world, values)
+        recorder = MomentRecorder(world, upgrade.values)
         workflow = SimulatedWorkflow(environment, simulated_parameters)
         result = workflow.run()
         if workflow.was_approved:
@@ -138,9 +128,11 @@ def simulate(  # noqa: PLR0913 - all but the first are optional
         warning_texts += caveats.unused_fault_warnings(injector)
 
         # A cluster that the test has shrunk may stay within limits that the real one exceeds.
-        full_size_blueprint = build_full_size_blueprint(site, cluster_entry, pools or {})
-        if run.succeeded and full_size_blueprint != blueprint:
-            warning_texts += caveats.full_size_warnings(full_size_blueprint, changed_names, simulated_parameters)
+        full_sizes = without_shrinking(cluster_entry, sizes)
+        if run.succeeded and full_sizes != sizes:
+            full_size = blueprint_from_site(site, cluster_entry, full_sizes)
+            full_size_pools = select_changed_pools(full_size, target.parameters.scope, changed_names)
+            warning_texts += caveats.full_size_warnings(start_upgrade(full_size, full_size_pools, target.arguments))
     for message in dict.fromkeys(warning_texts):
         warnings.warn(message, stacklevel=2)
     return run
@@ -172,19 +164,6 @@ class _TestEnvironment(SimulatedEnvironment):
 
     def last_fault_second(self) -> float:
         return self.faults.last_fault_second
-
-
-def _require_simulated_provider(site: Site, cluster: Cluster) -> None:
-    provider = site.provider_of(cluster)
-    if provider not in SIMULATED_PROVIDERS:
-        supported = ", ".join(SIMULATED_PROVIDERS)
-        raise RunError(f"{cluster.name} has controlPlaneProvider {provider}; only {supported} can be simulated")
-
-
-def _parameter_values(site: Site, cluster: Cluster, arguments: Mapping[str, str]) -> dict[str, str]:
-    """Return the parameters of the simulated run as text, without those that the simulator cannot honor."""
-    values = simulated_run_parameters(site, cluster.namespace, cluster.name, arguments)
-    return {"pollInterval": _POLL_INTERVAL} | omit_unsimulated(values)
 
 
 def _collect_warnings(

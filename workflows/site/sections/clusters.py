@@ -148,9 +148,9 @@ class Cluster(ConfigSection):
     settings, such as `soak` and `checks`, apply.
     """
     workers: Items[Pool] = Field(default=(), strict=False)
-    """The cluster's MachineDeployments.
+    """The cluster's MachineDeployments, or `[]` if it has none.
 
-    If `overlay` is set, at least one is required and their manifests are generated. Otherwise only their rollout
+    If `overlay` is set, the key is required and their manifests are generated. Otherwise only their rollout
     settings, such as `soak` and `checks`, apply.
     """
     infrastructure: Annotated[
@@ -247,8 +247,10 @@ class Cluster(ConfigSection):
             raise ValueError("infrastructure: empty, expected at least one")
         if self.overlay in RESERVED_OVERLAYS:
             raise ValueError(f"overlay {self.overlay!r} is reserved for the orchestrator; choose another folder")
-        if self.overlay and not (self.control_plane and self.workers):
-            raise ValueError("an overlay needs controlPlane and at least one entry of workers")
+        if self.overlay and not (self.control_plane and self.lists_workers):
+            raise ValueError(
+                "an overlay needs controlPlane and workers; for a cluster without any, write `workers: []`"
+            )
         if self.overlay and not self.names_infrastructure:
             raise ValueError(
                 "an overlay needs infrastructure, because the generated pools name the kind of their machines; for "
@@ -276,6 +278,11 @@ class Cluster(ConfigSection):
                     "remove the hooks, or remove the pool from exempt"
                 )
         return self
+
+    @property
+    def lists_workers(self) -> bool:
+        """Whether the config has the key `workers`. Without it, the workers are unknown."""
+        return "workers" in self.model_fields_set
 
     @property
     def names_infrastructure(self) -> bool:
