@@ -45,7 +45,6 @@ def not_ready(world: World, name: str, message: str = "container runtime is down
     machine, node = get_machine_and_node(world, name)
     node.status = "False"
     node.message = message
-    world.note_change("Node")
     machine_status.update_machine_status(world, machine)
 
 

@@ -93,8 +93,6 @@ class MachineSetRecord(ObjectRecord):
     deployment: PoolRecord
     template: Template
     replicas: int
-    counters: dict[str, int] = field(default_factory=dict)  # cached by `counters_of`
-    counted_at_change: int = -1
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

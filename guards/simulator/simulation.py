@@ -63,14 +63,10 @@ _TALOS_VERSIONS = {
 """By provider and line."""
 
 
-class _CachedObject(NamedTuple):
+class _RenderedObject(NamedTuple):
     resource_version: int
+    capi_version: str
     body: Object
-
-
-class _CachedList(NamedTuple):
-    change_count: int
-    items: list[Object]
 
 
 class Simulation(World):
@@ -98,12 +94,9 @@ class Simulation(World):
         self.boot_id = "management"  # of the host on which the next pod runs
         self.wait_lag_seconds = 0.0  # each wait ends so late, and a step then sees several changes in one poll
         self.volume: Volume | None = None
-        self.shares_objects = False
-        """Whether clients get the cached objects instead of copies. That is faster, but they must not change them."""
         self._watched: dict[str, Kind] = {}
         self._is_woken = False
-        self._render_cache: dict[str, _CachedObject] = {}  # by UID
-        self._list_cache: dict[tuple[str, str, str], _CachedList] = {}  # by kind, version and label selector
+        self._rendered: dict[str, _RenderedObject] = {}  # the latest of each record, by UID
 
         super().__init__(**world_options)
         self.rbac_provider = self.provider  # the `controlPlaneProvider` for which the Role was exported
@@ -150,15 +143,12 @@ class Simulation(World):
     def serve_capi_version(self, api: str) -> None:
         """Switch the version at which Cluster API's own kinds are served (v1beta2 or v1beta1)."""
         self.capi_version = api
-        self._render_cache.clear()
-        self._list_cache.clear()
         self.resync()
 
     def upgrade_provider(self, provider: str = COMMUNITY, line: str = "") -> None:
         """Replace the Talos providers, without regenerating the admission policy."""
         self.provider, self.provider_line = provider, line
         self.talos_versions = dict.fromkeys(TALOS_KINDS, _TALOS_VERSIONS[provider, line])
-        self._list_cache.clear()
         self.control_plane.status = {}  # the conversion keeps none of the conditions
         self.touch(self.control_plane)
         self.schedule_reconcile(self.control_plane)
@@ -184,13 +174,8 @@ class Simulation(World):
 
     def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> list[T]:
         version = self._admit_request("list", kind, namespace)
-        key, change_count = (kind.name, version, labels), self.change_counts[kind.name]
-        cached = self._list_cache.get(key)
-        if cached is None or cached.change_count != change_count or not self.shares_objects:
-            records = sorted(_select(self.records_of_kind(kind.name), labels), key=attrgetter("name"))
-            cached = _CachedList(change_count, [self._render_at_version(record, version) for record in records])
-            self._list_cache[key] = cached
-        return [read(item) for item in cached.items]
+        records = sorted(_select(self.records_of_kind(kind.name), labels), key=attrgetter("name"))
+        return [read(self._render_at_version(record, version)) for record in records]
 
     def allowed(self, verb: str, group: str, resource: str, namespace: str, name: str = "") -> bool:
         self._count_request()
@@ -358,14 +343,12 @@ class Simulation(World):
     def _render(self, record: ObjectRecord) -> Object:
         """Return the API object for a client, with its own shallow copies of the metadata, spec and status."""
         rendered = self._render_shared(record)
-        if self.shares_objects:
-            return rendered
         return {key: value.copy() if type(value) is dict else value for key, value in rendered.items()}
 
     def _render_shared(self, record: ObjectRecord) -> Object:
-        """Return the API object, cached by resourceVersion."""
-        cached = self._render_cache.get(record.uid)
-        if cached is not None and cached.resource_version == record.resource_version:
+        """Return the API object. As on an API server, it changes only with its resourceVersion or its API version."""
+        cached = self._rendered.get(record.uid)
+        if cached and (cached.resource_version, cached.capi_version) == (record.resource_version, self.capi_version):
             return cached.body
         if isinstance(record, StoredObject):  # not cached, because its body is changed in place
             group, version = UNMANAGED_KIND_VERSIONS[record.kind]
@@ -374,7 +357,7 @@ class Simulation(World):
         rendered = render(record, self.capi_version, self.namespace)
         if record.omitted_status_parts:
             rendered = omit_status_parts(rendered, record.omitted_status_parts, self.capi_version)
-        self._render_cache[record.uid] = _CachedObject(record.resource_version, rendered)
+        self._rendered[record.uid] = _RenderedObject(record.resource_version, self.capi_version, rendered)
         return rendered
 
 

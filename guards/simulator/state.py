@@ -12,7 +12,6 @@ There is one bare-metal server per replica and no spare, so a new machine waits 
 import hashlib
 import uuid
 from abc import ABC, abstractmethod
-from collections import Counter
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from random import Random
@@ -52,7 +51,6 @@ class ClusterState(ABC):
         self.wall_clock_offset = timedelta(0)  # how far the management cluster's clocks are ahead of true time
         self.timings_by_machine: dict[str, MachineTimings] = {}  # what a test or a fault has set, by name
         self.changed: set[str] = set()  # the kinds that have changed since `Simulation.wait` last reported
-        self.change_counts: Counter[str] = Counter()  # by kind, since the start
 
         self.etcd = Etcd(self.make_uid, self.now)
         self.admission = Admission(lambda: self.engine.elapsed_seconds, self.wall_clock)
@@ -165,16 +163,11 @@ class ClusterState(ABC):
         """Mark the object as changed: assign a new resourceVersion and queue a watch event for its kind."""
         self.latest_resource_version += 1
         record.resource_version = self.latest_resource_version
-        self.note_change(record.kind)
+        self.changed.add(record.kind)
 
     def remove(self, record: ObjectRecord) -> None:
         if self._records[record.kind].pop(record.name, None) is not None:
-            self.note_change(record.kind)
-
-    def note_change(self, kind: str) -> None:
-        """Count a change of this kind. A Node is no record, so call this when one starts or stops serving."""
-        self.changed.add(kind)
-        self.change_counts[kind] += 1
+            self.changed.add(record.kind)
 
     def exists(self, record: ObjectRecord) -> bool:
         return self._records.get(record.kind, {}).get(record.name) is record

@@ -143,7 +143,6 @@ def _become_ready(world: ClusterState, machine: MachineRecord) -> None:
     if machine.node is not None and not machine.node.is_offline and machine.plan.ready != NEVER:
         machine.node.status = "True"
         machine.node.message = ""
-        world.note_change("Node")
     update_machine_status(world, machine)
 
 
@@ -176,7 +175,6 @@ def stop_heartbeat(world: ClusterState, machine: MachineRecord) -> None:
     world.schedule_reconcile(machine.pool)
     if machine.node is not None:
         machine.node.is_offline = True
-        world.note_change("Node")
         world.engine.after(_NODE_GRACE_SECONDS, lambda: _mark_node_unknown(world, machine))
 
 
@@ -278,7 +276,6 @@ def remove_node(world: ClusterState, machine: MachineRecord) -> None:
     """Delete the Node, so that no drain happens. The Talos provider does this right after it deletes the Machine."""
     if machine.node is not None:
         machine.node.removed = True
-        world.note_change("Node")
 
 
 def remove_finalizer(world: ClusterState, machine: MachineRecord) -> None:

@@ -88,11 +88,7 @@ def replica_counts_of(world: ClusterState, machine_set: MachineSetRecord) -> Rep
 
 
 def counters_of(world: ClusterState, machine_set: MachineSetRecord) -> Mapping[str, int]:
-    """Return the `replica_counters` of the MachineSet. They are counted again only after a Machine has changed."""
-    if machine_set.counted_at_change != world.change_counts["Machine"]:
-        machine_set.counted_at_change = world.change_counts["Machine"]
-        machine_set.counters = replica_counters(machines_of(world, machine_set))
-    return machine_set.counters
+    return replica_counters(machines_of(world, machine_set))
 
 
 def replica_counters(machines: list[MachineRecord]) -> dict[str, int]:

@@ -8,7 +8,6 @@ import pytest
 from guards.core.evidence import TalosAnswer
 from guards.kube.access import MACHINE
 from guards.simulator import LAB, SimulatedTalos, Simulation, etcd_faults, faults
-from guards.simulator.controllers import lifecycle
 from tests.support.simulator import clocks, extra_faults, gaps, lags
 from tests.support.simulator.machines import answer, delete, target
 from tests.support.simulator.reading import NAMESPACE, machines, ready
@@ -72,25 +71,6 @@ def test_after_an_outage_machine_statuses_recover_from_unknown_one_at_a_time(sim
     )
     simulation.advance(50)
     assert sorted(set(unseen), reverse=True) == [6, 5, 4, 3, 2, 1, 0]
-
-
-def test_each_change_of_a_machines_true_state_is_counted(simulation: Simulation) -> None:
-    """The counts tell `simulate` when to record a moment. Under a pause, no Machine shows what its Node does."""
-    states_by_count = {}
-
-    def compare() -> None:
-        states = [(each.name, each.is_serving) for each in simulation.machines()]
-        count = simulation.change_counts["Machine"] + simulation.change_counts["Node"]
-        assert states_by_count.setdefault(count, states) == states
-
-    simulation.event_callbacks.append(compare)
-    faults.pause(simulation, "Cluster", "homelab")
-    actions = [lifecycle.reboot, lifecycle.remove_node, lambda _, machine: faults.not_ready(simulation, machine.name)]
-    for action, machine in zip(actions, simulation.machines()[3:], strict=True):
-        simulation.advance(1)
-        action(simulation, machine)
-        simulation.advance(600)
-    assert [machine.is_serving for machine in simulation.machines()[3:]] == [True, False, False]
 
 
 def test_switching_served_api_version_keeps_machines_ready(simulation: Simulation) -> None:

@@ -130,23 +130,6 @@ def test_wake_ends_one_wait_and_reports_only_the_rollout_permit() -> None:
     assert simulation.wait(30) == frozenset()
 
 
-@pytest.mark.thorough
-def test_shared_lists_follow_every_change_of_their_objects() -> None:
-    shared, copying = Simulation(timings=LAB), Simulation(timings=LAB)
-    shared.shares_objects = True
-    seen = []
-    for second in range(300):
-        for simulation in (shared, copying):
-            if second == 1:
-                faults.delete(simulation, f"{WORKERS}-1")
-            if second == 290:
-                simulation.serve_capi_version("v1beta1")
-            simulation.advance(1)
-        seen.append(listed(shared, MACHINE))
-        assert seen[-1] == listed(copying, MACHINE)
-    assert f"{WORKERS}-1" not in [each["metadata"]["name"] for each in seen[-1]]
-
-
 def test_requests_fail_during_a_management_cluster_outage_and_watches_fire_when_it_ends() -> None:
     simulation = Simulation(timings=LAB)
     simulation.watch([MACHINE, MACHINE_DEPLOYMENT], NAMESPACE, CLUSTER_LABEL)

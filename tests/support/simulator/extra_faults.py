@@ -38,7 +38,6 @@ def recover(world: World, name: str) -> None:
     if node.is_offline:
         machine.booted_at = world.now()
     node.is_offline, node.status, node.message = False, "True", ""
-    world.note_change("Node")
     machine_status.update_machine_status(world, machine)
 
 

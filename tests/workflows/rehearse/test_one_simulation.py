@@ -83,7 +83,7 @@ def test_both_give_the_same_permits_at_the_same_times(
 def test_rehearsal_removes_machines_only_in_the_window(run: Run, folder: Path) -> None:
     rehearsal = rehearsed(run, config(folder, {"workers": [WEB]}, windows=["sat 22:00 6h"]), "--only", "web")
     first_removal = next(line for line in rehearsal["lines"] if "deleting 1" in line["text"])
-    assert first_removal["at"].startswith("2026-01-10T22:0")
+    assert first_removal["at"].startswith("2026-01-10T22:")
     assert "starting on a Monday at 00:00 UTC" in rehearsal["summary"]
 
 

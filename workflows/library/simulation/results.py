@@ -104,7 +104,6 @@ class MomentRecorder:
         self._world = world
         self._run_parameters = values
         self._first_machine_by_host = {machine.server_address: machine.name for machine in world.machines()}
-        self._last_change_count = 0
         self._last_states: Sequence[object] = []
         self.moments: list[Moment] = []
         self.pool_by_removed_machine: dict[str, str] = {}  # in the order of their removal
@@ -134,11 +133,6 @@ class MomentRecorder:
 
     def _record_change(self) -> None:
         """Record a Moment if any machine has changed since the last simulated event, and note the removed machines."""
-        change_count = self._world.change_counts["Machine"] + self._world.change_counts["Node"]
-        if change_count == self._last_change_count:  # as after most events
-            return
-
-        self._last_change_count = change_count
         machines = self._world.machines()
         states = [(each.name, each.is_serving, each.is_reported_ready(), each.deleted) for each in machines]
         if states == self._last_states:
