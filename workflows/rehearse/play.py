@@ -3,7 +3,6 @@
 It needs no cluster. The same scenario and seed give the same timeline, byte for byte.
 """
 
-from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
@@ -14,8 +13,8 @@ from guards.shared.preconditions import WORKLOADS_ENTRY
 from guards.simulator.rehearsals.scenarios import CLUSTER, SCENARIOS
 from guards.simulator.simulation import RUN_NAMESPACE, Simulation
 from workflows.rehearse.invocation import Invocation
-from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal, Worst, peak_unavailable
-from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check, simulated_preconditions
+from workflows.rehearse.rehearsal import Copies, FrameRecorder, Rehearsal
+from workflows.rehearse.surroundings import SimulatedEnvironment, simulated_check
 from workflows.rehearse.workflow import SimulatedWorkflow
 
 _WORKFLOW_IDENTITY = {"workflowName": "rehearsal", "workflowNamespace": RUN_NAMESPACE, "workflowUid": "rehearsal-1"}
@@ -24,8 +23,6 @@ _RUNNER_NODE = "management-1"  # where the steps run; it belongs to no machine t
 _STORAGE_CHECK = simulated_check("storage", timedelta(minutes=1))
 """The health check that protects a scenario's replicated volume in a gated run."""
 _ENFORCE_ONLY_PARAMETERS = ("hooks", "checks", "storage", "preconditions")
-_UNSIMULATED_PARAMETERS = ("requiredConditions", "rebootFreed")
-"""The run parameters that need objects or controllers which the simulator lacks."""
 EXAMPLE_PARAMETERS = {"syncPeriod": "1m"}
 """The example cluster's controllers are as `install` leaves them."""
 
@@ -44,7 +41,6 @@ def perform(prepared: PreparedRun) -> Rehearsal:
     """Run a prepared rehearsal to its end and return the result."""
     simulation = prepared.simulation
     start_second = simulation.engine.elapsed_seconds
-    peaks = _track_peaks(simulation)
     recorder = FrameRecorder(simulation)
 
     workflow = SimulatedWorkflow(SimulatedEnvironment(simulation), prepared.parameters)
@@ -69,7 +65,7 @@ def perform(prepared: PreparedRun) -> Rehearsal:
         commands=result.commands,
         simulated_seconds=int(simulation.engine.elapsed_seconds - start_second),
         requests=simulation.request_count,
-        worst={scope: Worst(**peak, down=peak_unavailable(frames, scope)[0]) for scope, peak in peaks.items()},
+        worst={str(scope): recorder.worst(scope, frames) for scope in SCOPES},
         lines=workflow.log_lines,
         copies=copies,
         frames=frames,
@@ -121,12 +117,6 @@ def build_run_parameters(values: Mapping[str, str]) -> Parameters:
     return parameters
 
 
-def omit_unsimulated(values: Mapping[str, str]) -> dict[str, str]:
-    """Return the run parameters without those that the simulator cannot honor."""
-    simulated = {name: value for name, value in values.items() if name not in _UNSIMULATED_PARAMETERS}
-    return simulated | {"preconditions": simulated_preconditions(values)}
-
-
 def apply_sync_period(simulation: Simulation, parameters: Parameters) -> None:
     """Give the simulated controllers the sync period that the run expects of them, if it knows one."""
     if parameters.sync_period:
@@ -136,22 +126,3 @@ def apply_sync_period(simulation: Simulation, parameters: Parameters) -> None:
 def may_remediate(parameters: Parameters) -> bool:
     """Return whether the run may reboot and delete machines."""
     return parameters.max_remediations > 0
-
-
-def _track_peaks(simulation: Simulation) -> dict[str, Counter[str]]:
-    """Start to count the most machines of each scope that are deleting or not Ready at once.
-
-    The simulation updates the returned counters after every event.
-    """
-    peaks: dict[str, Counter[str]] = {str(scope): Counter() for scope in SCOPES}
-
-    def measure() -> None:
-        for scope, peak in peaks.items():
-            machines = [machine for machine in simulation.machines() if machine.pool.scope == scope]
-            deleting = sum(machine.deleted is not None for machine in machines)
-            not_ready = sum(not machine.is_reported_ready() for machine in machines)
-            peak["deleting"] = max(peak["deleting"], deleting)
-            peak["not_ready"] = max(peak["not_ready"], not_ready)
-
-    simulation.event_callbacks.append(measure)
-    return peaks

@@ -142,6 +142,8 @@ class _MachineState(NamedTuple):
     scope: str
     server_address: str
     state: str
+    is_deleting: bool
+    is_reported_ready: bool
 
 
 class _Moment(NamedTuple):
@@ -155,27 +157,48 @@ class FrameRecorder:
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
         self._began = simulation.engine.elapsed_seconds
-        self._moments = [(0.0, self._observe())]
+        self._latest: object = None
+        self._moments: list[tuple[float, _Moment]] = []
+        self._record_change()
         simulation.event_callbacks.append(self._record_change)
 
     @property
     def _now(self) -> float:
         return self._simulation.engine.elapsed_seconds - self._began
 
-    def _observe(self) -> _Moment:
-        machines = tuple(
-            _MachineState(machine.name, machine.pool.scope, machine.server_address, _describe_state(machine))
-            for machine in self._simulation.machines()
-        )
-        replicas = Counter[str]()
-        for pool in self._simulation.pools():
-            replicas[pool.scope] += pool.replicas
-        return _Moment(machines, replicas - Counter(machine.scope for machine in machines if machine.state == READY))
-
     def _record_change(self) -> None:
-        moment = self._observe()
-        if moment != self._moments[-1][1]:
-            self._moments.append((self._now, moment))
+        """Runs after every simulated event, of which few change a machine."""
+        rows = [
+            (
+                each.name,
+                each.pool.scope,
+                each.server_address,
+                _describe_state(each),
+                each.deleted is not None,
+                each.is_reported_ready(),
+            )
+            for each in self._simulation.machines()
+        ]
+        sizes = [(pool.scope, pool.replicas) for pool in self._simulation.pools()]
+        if (rows, sizes) == self._latest:
+            return
+        self._latest = rows, sizes
+
+        machines = tuple(map(_MachineState._make, rows))
+        replicas = Counter[str]()
+        for scope, size in sizes:
+            replicas[scope] += size
+        serving = Counter(machine.scope for machine in machines if machine.state == READY)
+        self._moments.append((self._now, _Moment(machines, replicas - serving)))
+
+    def worst(self, scope: str, frames: Iterable[Frame]) -> Worst:
+        """Return the peaks of the control plane or of the workers."""
+        moments = [[each for each in moment.machines if each.scope == scope] for _, moment in self._moments]
+        return Worst(
+            deleting=max(sum(each.is_deleting for each in machines) for machines in moments),
+            not_ready=max(sum(not each.is_reported_ready for each in machines) for machines in moments),
+            down=peak_unavailable(frames, scope)[0],
+        )
 
     def frames(self, log: Iterable[Line]) -> tuple[Frame, ...]:
         """Return a frame for each change, followed by one for the current time.
