@@ -129,6 +129,5 @@ def test_machine_that_lost_power_is_reported_as_not_ready_and_not_as_slow_to_sta
     paces = {str(pool): pace for pool in now.poll.pools}
     now = replace(now, lease_state=replace(now.lease_state, durations_by_pool=paces))
     assert f"{WORKERS}-3 is slow" not in explain_situation(now).text
-    assert [each.cause.partition(":")[0] for each in diagnose(now) if each.machine == f"{WORKERS}-3"] == [
-        f"{WORKERS}-3 is not Ready"
-    ]
+    assert sum(f"{WORKERS}-3" in finding.cause for finding in diagnose(now)) == 1
+    assert explain_situation(now).text.count(f"{WORKERS}-3 is not Ready") == 1
