@@ -14,8 +14,10 @@ for which the policy has no clock. The backstop revokes such a permit at its nex
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from guards.core.advice.remedies.pause_commands import pause_commands
+from guards.core.advice.reports.gate_summary import override_finding
 from guards.core.gate.machines.accounting import active_overrides, find_pool_able_to_use, gate_of, outstanding_permits
 from guards.core.permits import MACHINE_SET
 from guards.core.poll import Poll
@@ -23,12 +25,9 @@ from guards.core.verdict import Finding, Level
 from guards.core.wording.commands import CHECK_INSTALLATION, close_gate_remedy, trigger_reconcile
 from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import Purpose, multi_command_remedy, pause_remedy, safe_remedy
-from guards.shared.messages.text import printable
 from workflows.live.gate import Liveness, admitted_permits, is_gate_active
 from workflows.live.next_run import cluster_command
 from workflows.live.situation import Situation
-
-_MAX_OVERRIDE_TEXT_LENGTH = 500  # the notice quotes free text from whoever opened the gate
 
 
 def gate_health_notices(situation: Situation) -> Iterator[Finding]:
@@ -91,17 +90,8 @@ def override_notices(poll: Poll) -> Iterator[Finding]:
             impact += " It has expired, and the backstop has not removed it yet."
         remedies.append(close_gate_remedy(cluster_command("gate close", poll.snapshot)))
 
-        subject = f"{override.kind} {override.name}"
-        message = f"{subject} was opened{override.expiry_suffix} by {override.created_by}: {override.reason}"
-        yield Finding(
-            "override",
-            printable(message, _MAX_OVERRIDE_TEXT_LENGTH),
-            level=Level.WARNING,
-            since=override.created_at,
-            key=subject,
-            impact=impact,
-            remedies=tuple(remedies),
-        )
+        warning = replace(override_finding(poll, override), level=Level.WARNING, since=override.created_at)
+        yield replace(warning, impact=impact, remedies=tuple(remedies))
 
 
 def abandoned_permit_notices(situation: Situation) -> Iterator[Finding]:

@@ -17,7 +17,7 @@ from dataclasses import replace
 from guards.core.advice.diagnoses.unused_permits import unused_permit_findings
 from guards.core.advice.remedies.overdue import remedies_for_wait
 from guards.core.advice.remedies.suggest import offered_repair_runs, suggest_remedies
-from guards.core.advice.reports.gate_summary import report_gate_state
+from guards.core.advice.reports.gate_summary import pool_status, report_gate_state
 from guards.core.gate.conditions.heartbeats import is_heartbeat_failure
 from guards.core.gate.machines.accounting import outstanding_permits
 from guards.core.gate.plan import PoolGatePlan, plan
@@ -41,7 +41,7 @@ from workflows.live.notices.idle import awaits_a_run
 from workflows.live.notices.suspended import delayed_work_notices, released_semaphore_notices
 from workflows.live.situation import Situation
 
-_RULES_WITH_OWN_NOTICE = ("override", "replacement", "suspended")
+_RULES_WITH_OWN_NOTICE = ("deadlock", "override", "replacement", "suspended")
 
 
 def gate_state_notices(situation: Situation) -> Iterator[Finding]:
@@ -53,13 +53,11 @@ def gate_state_notices(situation: Situation) -> Iterator[Finding]:
         return
     yield from delayed_work_notices(situation)
     pool_plans = plan(poll)
-    # A deadlock has its own notice. The remaining findings begin with one for each pool.
-    gate_findings = [finding for finding in report_gate_state(poll) if finding.rule != "deadlock"]
-    pool_plan_findings = gate_findings[: len(pool_plans)]
-    other_findings = gate_findings[len(pool_plans) :]
+    pool_plan_findings = [pool_status(pool_plan) for pool_plan in pool_plans]
+    other_findings = [finding for finding in report_gate_state(poll) if finding not in pool_plan_findings]
     if situation.active_run is None:
         yield from expired_permit_notices(poll)
-    for pool_plan, finding in zip(pool_plans, pool_plan_findings, strict=False):
+    for pool_plan, finding in zip(pool_plans, pool_plan_findings, strict=True):
         yield from _pool_plan_notices(situation, poll, pool_plan, finding)
 
     cluster_findings = _findings_to_show(situation, poll, other_findings)

@@ -43,7 +43,7 @@ def report_gate_state(poll: Poll) -> Iterator[Finding]:
             yield Finding(wait.rule, wait.reason, remedies=wait.remedies)
     yield from leftover_member_findings(poll)
     for pool_plan in plan(poll):
-        yield _pool_status(pool_plan)
+        yield pool_status(pool_plan)
     yield from _other_wait_findings(poll)
     yield from _replacement_findings(poll)
     yield from _uncompared_workload_findings(poll)
@@ -63,7 +63,7 @@ def summarize_gate(poll: Poll, limit: int = sentences.UNLIMITED) -> str:
 
 def outline_gate(poll: Poll) -> list[Finding]:
     """Return the gate's state for the next few pools to roll out, or else the first few open replacements."""
-    pending = [_pool_status(pool_plan) for pool_plan in plan(poll)[:_MAX_OUTLINE_ENTRIES]]
+    pending = [pool_status(pool_plan) for pool_plan in plan(poll)[:_MAX_OUTLINE_ENTRIES]]
     pending += _other_wait_findings(poll)
     if pending:
         return pending
@@ -72,7 +72,7 @@ def outline_gate(poll: Poll) -> list[Finding]:
     return [Finding(rule="", text="no removal is pending")]
 
 
-def _pool_status(pool_plan: PoolGatePlan) -> Finding:
+def pool_status(pool_plan: PoolGatePlan) -> Finding:
     """Describe the gate's plan for one pool, such as "w-1 goes next" or "w-1 is held: the control plane goes first"."""
     pool, blocker = pool_plan.pool, pool_plan.blocking_finding
     if pool_plan.allowed_removals or blocker is None:
