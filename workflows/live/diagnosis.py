@@ -1,4 +1,4 @@
-"""Diagnose a cluster: the findings that `status`, `watch` and `explain` print, and the ways out of them.
+"""Diagnose a cluster: the findings that `status`, `watch`, `explain` and `plan` print, and the ways out of them.
 
 Each subject has one source. The *obstacles*, for which a run fails or is refused, are evaluated first. The sources that
 could name the same cause get them as an argument, and add only what those lack: the machines that are down, and what
@@ -22,7 +22,7 @@ from workflows.live.notices import gate, holds, machines, remarks, runs
 from workflows.live.notices.certificates import certificate_notices
 from workflows.live.notices.failures import failed_run_notices
 from workflows.live.notices.idle import pending_work_notices
-from workflows.live.notices.obstacles import find_obstacles
+from workflows.live.notices.obstacles import Obstacles, find_obstacles
 from workflows.live.notices.retries import unfinished_revert_notices
 from workflows.live.notices.run_limits import run_limit_notices
 from workflows.live.notices.stopped import stop_notices
@@ -31,23 +31,29 @@ from workflows.live.situation import Situation
 
 
 def diagnose(
-    situation: Situation, missing_copies: Iterable[Finding] = (), others: Iterable[Finding] = ()
+    situation: Situation,
+    missing_copies: Iterable[Finding] = (),
+    others: Iterable[Finding] = (),
+    *,
+    obstacles: Obstacles | None = None,
+    run_limits: Iterable[Finding] | None = None,
 ) -> tuple[Finding, ...]:
     """Return the cluster's findings, the worst first.
 
     The caller supplies those that take further requests. Only a lost quorum precedes `missing_copies` of some data.
+    `plan` previews a run of its own, and passes the `obstacles` and the `run_limits` of that.
     """
     situation = with_unfinished_replacement(situation)
-    findings = [*missing_copies, *_ask_sources(situation), *others]
+    limits = run_limit_notices(situation) if run_limits is None else run_limits
+    findings = [*missing_copies, *_ask_sources(situation, obstacles or find_obstacles(situation), limits), *others]
     findings = [_with_usable_remedies(situation, finding) for finding in findings]
     has_run = any(remedy.start for remedy in collect_remedies(findings))
     start = _predict_start(situation) if has_run else Start.UNKNOWN
     return sort_by_severity(heed_lost_quorum(situation.poll, findings_with_start(situation.poll, start, findings)))
 
 
-def _ask_sources(situation: Situation) -> Iterator[Finding]:
+def _ask_sources(situation: Situation, obstacles: Obstacles, run_limits: Iterable[Finding]) -> Iterator[Finding]:
     """Findings of the same level keep this order, and `explain` leads with the first."""
-    obstacles = find_obstacles(situation)
     yield from gate.gate_health_notices(situation)
     yield from machines.held_worker_notices(situation)
     yield from obstacles.violations
@@ -71,7 +77,7 @@ def _ask_sources(situation: Situation) -> Iterator[Finding]:
     yield from holds.gate_state_notices(situation)
     yield from pending_work_notices(situation)
     yield from certificate_notices(situation)
-    yield from run_limit_notices(situation)
+    yield from run_limits
     yield from runs.replace_run_notices(situation)
     yield from runs.queue_notices(situation)
     yield from remarks.missing_data_notices(situation)

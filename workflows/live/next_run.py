@@ -7,13 +7,14 @@ if preflight, its first step, would refuse it.
 
 from dataclasses import replace
 
+from guards.core.lease_state import LeaseState
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
 from guards.core.requests.left_pools import pools_to_resume
 from guards.core.rollout.preflight import find_refusals, preflight
 from guards.core.rollout.rules.last_run import check_last_run
 from guards.core.rollout.rules.outlook import scope_for_next_run, scopes_with_work
-from guards.core.verdict import Decision, Finding
+from guards.core.verdict import Decision, Finding, Result
 from guards.exits import Exit
 from guards.parameters import Scope
 from guards.shared.messages.advised_runs import AdvisedRun
@@ -100,17 +101,22 @@ def predict_refusals(situation: Situation) -> list[Finding]:
     # `next_run` acknowledges a failure wherever that is needed.
     poll = _with_parameters(replace(situation.poll, parameters=parameters), acknowledge=True)
     result = preflight(poll, situation.lease_state, newer_run=None, holder=None)
+    return refusals_behind(result, poll, situation.lease_state)
+
+
+def refusals_behind(result: Result, poll: Poll, lease_state: LeaseState, holder: str | None = None) -> list[Finding]:
+    """Return the causes of preflight's result for these arguments, without the advice that a run adds."""
     if result.exit is Exit.DONE:
         return []
 
     if result.decision is Decision.REFUSED:
-        findings = find_refusals(poll, situation.lease_state, holder=None)
+        findings = find_refusals(poll, lease_state, holder)
         if findings:
             return findings
 
     # Preflight can also fail without such a refusal, for example if nothing is outdated but a machine is down.
     # Those findings get the rule whose notice explains that a failed machine uses up the budget.
-    return [replace(finding, rule="budget-left") for finding in result.findings]
+    return [replace(finding, rule=finding.rule or "budget-left") for finding in result.findings]
 
 
 def _with_parameters(poll: Poll, **parameters: object) -> Poll:

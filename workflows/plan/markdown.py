@@ -2,12 +2,13 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import chain
 
 from guards.core.verdict import Finding, Level
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import LEVEL_MARKS, instructions
+from workflows.plan.grouping import group_by_way_out
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
-from workflows.plan.repeats import collapse_repeated_notices
 from workflows.plan.screen import MAX_TEXT_CHARACTERS, list_cluster_plans
 from workflows.plan.summaries import (
     describe_addition,
@@ -37,7 +38,7 @@ def render_markdown(document: Plan | Commits, *, files: bool = False) -> Iterato
             yield from block
             yield ""
 
-    for notice in collapse_repeated_notices(document):
+    for notice in chain.from_iterable(group_by_way_out(document.insights)):
         yield from _notice_lines(notice)
 
     if files and document.files:

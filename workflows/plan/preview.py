@@ -28,10 +28,11 @@ class RunPreview:
 
     situation: Situation  # the cluster's current state, or its predicted state after the commits
     situation_with_waits: Situation
-    """Like `situation`, but with the waits of each pending removal, for the notices about the gate.
+    """Like `situation`, but with the waits of each pending removal, for the gate's status.
 
     It uses the installed settings and not those of the local config file, unless commits are previewed.
     """
+    present: Situation  # what is diagnosed: `situation_with_waits`, or the state before the commits
     preflight_result: Result
     refusals: tuple[Finding, ...]  # empty if preflight would not refuse the run
     is_self_managed: bool | None  # None if the Nodes cannot be read

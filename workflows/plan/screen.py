@@ -5,15 +5,15 @@ out the paragraphs, and `summaries` words their headings.
 """
 
 from collections.abc import Iterable, Iterator
-from itertools import groupby
+from itertools import chain, groupby
 from operator import itemgetter
 from textwrap import wrap
 
 from guards.core.wording.phrases import format_count
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import COMMAND_STYLE, StyledLine, render_finding
+from workflows.plan.grouping import group_by_way_out
 from workflows.plan.model import Commits, Plan, PoolAddition, PoolPlan, PoolRemoval
-from workflows.plan.repeats import collapse_repeated_notices
 from workflows.plan.summaries import (
     describe_addition,
     describe_machines,
@@ -61,8 +61,8 @@ def _paragraphs(document: Plan | Commits, width: int) -> Iterator[Iterator[Style
         yield _course_lines(plan, width)
 
     now = document.looked_at if isinstance(document, Plan) else None
-    for notice in collapse_repeated_notices(document):
-        yield render_finding(notice, now, width)
+    for group in group_by_way_out(document.insights):
+        yield chain.from_iterable(render_finding(finding, now, width) for finding in group)
 
 
 def _file_lines(document: Plan | Commits, width: int) -> Iterator[StyledLine]:

@@ -10,7 +10,9 @@ from cryptography.hazmat.primitives.serialization import Encoding
 
 from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
+from guards.core.verdict import Finding
 from guards.kube.access import LEASE
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
@@ -18,10 +20,13 @@ from tests.support.status.world import Person, parameters, reader, supervised, w
 from tests.support.talos.certificates import TALOS
 from tests.support.talos.pki import NOW
 from tests.workflows.plan.test_screens import next_roll
+from workflows.live.diagnosis import diagnose
 from workflows.plan.ahead import preview_run, read_certificate_expiry
 from workflows.plan.concerns import collect_plan_notices
 from workflows.plan.document import build_live_plan
+from workflows.plan.grouping import group_by_way_out
 from workflows.plan.preview import RunPreview
+from workflows.plan.screen import render_plan
 
 
 def ahead(simulation: Person | None = None, **changes: str) -> RunPreview:
@@ -89,7 +94,7 @@ def test_warns_about_short_node_startup_timeout_of_health_check() -> None:
     check = MachineHealthCheck("quick", timedelta(minutes=5), (f"{WORKERS}-1",))
     snapshot = replace(found.poll.snapshot, machine_health_checks=(check,))
     poll = Poll(snapshot, found.poll.run_state, found.poll.parameters)
-    text = said(replace(found, situation=replace(found.situation, poll=poll)))
+    text = said(replace(found, present=replace(found.present, poll=poll)))
     assert "warning MachineHealthCheck quick: its node startup timeout is 5m" in text
 
 
@@ -133,7 +138,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
 def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
     found = build_live_plan(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
-    assert "until the whole control plane" in found.insights[0].cause
+    assert sum("until the whole control plane" in each.cause for each in found.insights) == 1
 
 
 def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> None:
@@ -142,7 +147,7 @@ def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> Non
     simulation.advance(600)
     found = build_live_plan(ahead(simulation))
     assert (found.exit, found.decision, len(found.insights)) == (3, "unhealthy", 1)
-    assert found.insights[0].cause.startswith("unhealthy: Cluster default/homelab: nothing is outdated but")
+    assert found.insights[0].cause == f"nothing is outdated, but {WORKERS}-1 has failed"
 
 
 @pytest.mark.thorough
@@ -176,7 +181,7 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
     found = ahead(Person())
     pools = tuple(replace(pool, pending_upgrade_message="v9 is pending") for pool in found.poll.snapshot.pools)
     poll = replace(found.poll, snapshot=replace(found.poll.snapshot, pools=pools))
-    later = said(replace(found, situation=replace(found.situation, poll=poll)))
+    later = said(replace(found, present=replace(found.present, poll=poll)))
     assert [f"{pool}: v9 is pending" in later for pool in pools] == [True] * len(pools)
 
 
@@ -184,3 +189,32 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
 @pytest.mark.thorough
 def test_window_in_an_unknown_time_zone_is_reported_as_not_checked(zone: str) -> None:
     assert "not checked, a time zone is unknown" in said(ahead(windows=f"sat 22:00 6h {zone}"))
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("down", [1, 3])
+def test_plan_has_the_diagnosis_and_prints_each_cause_and_each_command_once(down: int) -> None:
+    simulation = world("converged")
+    for number in range(1, down + 1):
+        faults.cut_power(simulation, f"{WORKERS}-{number}")
+    simulation.advance(600)
+    simulation.change_pool_spec(WORKERS, config="2")
+    preview = ahead(simulation)
+    plan = build_live_plan(preview)
+
+    causes = [each.cause for each in plan.insights]
+    assert (plan.exit, len(set(causes))) == (3, len(causes))
+    assert {each.cause for each in diagnose(preview.present)} <= set(causes)
+    commands = [line for line, _ in render_plan(plan, 500) if line.startswith("    ")]
+    assert len(set(commands)) == len(commands) > 0
+
+
+def test_findings_with_a_common_command_stand_together_above_it() -> None:
+    def finding(text: str, *commands: str) -> Finding:
+        return Finding("", text, remedies=tuple(safe_remedy("do", command) for command in commands))
+
+    groups = group_by_way_out([finding("a", "x"), finding("b"), finding("c", "y"), finding("d", "y", "x")])
+    assert [[(each.text, each.commands) for each in group] for group in groups] == [
+        [("a", ()), ("c", ()), ("d", ("x", "y"))],
+        [("b", ())],
+    ]

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.thorough
 
 
 def warns(ahead: RunPreview) -> bool:
-    return any(each.level is Level.WARNING and "argo.deadline" in each.impact for each in collect_plan_notices(ahead))
+    return any(each.level is Level.WARNING and "argo.deadline" in str(each) for each in collect_plan_notices(ahead))
 
 
 @pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])

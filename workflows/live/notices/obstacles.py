@@ -31,14 +31,19 @@ class Obstacles(NamedTuple):
     machine_names: set[str]  # of the unavailable machines, if those are an obstacle
 
 
-def find_obstacles(situation: Situation) -> Obstacles:
+def find_obstacles(situation: Situation, previewed: list[Finding] | None = None) -> Obstacles:
+    """`previewed` are the refusals of the run that `plan` previews. They take precedence over the gate's holds."""
     poll = situation.poll
     violations = list(find_budget_violations(poll))
-    refusals = _find_refusals(situation)
+    refusals = _find_refusals(situation) if previewed is None else previewed
     rules: set[str] = {finding.rule for finding in (*violations, *refusals)}
 
     # Preflight refuses a run for these causes too. Their own rules say more.
-    stated_rules = _rules_of_the_gate(situation) | (_UNAVAILABILITY_RULES if violations else set())
+    stated_rules = _rules_of_final_holds(situation) if previewed is None else set()
+    if situation.unintended_gate_gaps:
+        stated_rules.add("provider")
+    if violations:
+        stated_rules |= _UNAVAILABILITY_RULES
     unavailable = find_unavailable_machines(poll.snapshot) if rules & _UNAVAILABILITY_RULES else ()
     return Obstacles(
         violations=[_as_violation(situation, finding) for finding in violations],
@@ -59,13 +64,12 @@ def _find_refusals(situation: Situation) -> list[Finding]:
     return list(dict.fromkeys((*configuration, *predict_refusals(situation))))
 
 
-def _rules_of_the_gate(situation: Situation) -> set[str]:
-    """Return the rules of the holds that end a run, and `provider` if the gate has a gap."""
-    rules = {"provider"} if situation.unintended_gate_gaps else set()
-    if are_all_pools_gated(situation.poll.snapshot):
-        blockers = (pool_plan.blocking_finding for pool_plan in plan(situation.poll) if pool_plan.ends_run)
-        rules.update(blocker.rule for blocker in blockers if blocker)
-    return rules
+def _rules_of_final_holds(situation: Situation) -> set[str]:
+    """Return the rules of the holds that end a run."""
+    if not are_all_pools_gated(situation.poll.snapshot):
+        return set()
+    blockers = (pool_plan.blocking_finding for pool_plan in plan(situation.poll) if pool_plan.ends_run)
+    return {blocker.rule for blocker in blockers if blocker}
 
 
 def _as_violation(situation: Situation, violation: Finding) -> Finding:

@@ -44,7 +44,9 @@ def edited(folder: Path) -> Path:
 
 def test_plan_reports_up_to_date_cluster_as_converged(on: Type) -> None:
     result = on()
-    assert (result.exit_code, result.stdout.splitlines()[0]) == (0, "default/homelab   v1.35.0"), result.stderr
+    assert (result.exit_code, result.stdout.splitlines()[0]) == (0, "default/homelab   Kubernetes v1.35.0"), (
+        result.stderr
+    )
     assert json.loads(on("-o", "json").stdout)["decision"] == "converged"
 
 
