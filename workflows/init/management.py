@@ -11,6 +11,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed
 from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
+from guards.shared.messages.remedies import command_remedy
 from workflows.doctor.kinds import ALL_NAMESPACES, CRD, DEPLOYMENT, NAMESPACE, POLICY
 from workflows.manifests.admission import crd, objects
 from workflows.site.sections.installation import Argo
@@ -91,4 +92,6 @@ def install_permit_crd(client: Client) -> None:
         if is_crd_established(client):
             return
         client.wait(POLL_SECONDS)
-    raise NotServed(f"CRD {crd.NAME} did not become established. Next: kubectl describe crd {crd.NAME}")
+    raise NotServed(f"CRD {crd.NAME} did not become established").advising(
+        command_remedy(f"kubectl describe crd {crd.NAME}")
+    )

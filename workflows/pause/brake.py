@@ -9,6 +9,7 @@ from guards.exits import Exit
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.ports import ManagementCluster
+from guards.shared.messages.remedies import safe_remedy
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.next_run import cluster_command
 from workflows.pause.pause import pause_pools
@@ -37,8 +38,8 @@ def brake_rollout(client: ManagementCluster, poll: Poll, echo: Callable[[str], o
     print_and_confirm(_brake_prompt(snapshot, pools), yes)
     failures = pause_pools(client, snapshot, pools, echo)
     if failures:
-        advice = f"Machines may still be replaced. Next: {cluster_command('brake', snapshot)}"
-        raise CommandError(Exit.REFUSED, "\n".join(["the rollout is only partly paused.", *failures, advice]))
+        cause = "\n".join(["the rollout is only partly paused, so machines may still be replaced", *failures])
+        raise CommandError(Exit.REFUSED, cause, safe_remedy("try again", cluster_command("brake", snapshot)))
     release_command = with_invoked_name(cluster_command("release", snapshot))
     echo(f"Paused. No replacement is created until you run:\n  {release_command}")
 
