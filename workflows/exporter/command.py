@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from guards.exits import Exit
+from guards.shared.messages.remedies import safe_remedy
 from workflows.exporter.for_commands import export_files
 from workflows.terminal.console import (
     OutputFormat,
@@ -66,7 +67,7 @@ def export(  # noqa: PLR0913 - a parameter is a flag
     is_out_of_date = exported.changes or exported.todos
     if is_check_only and is_out_of_date:
         command = _format_export_command(site, only, image)
-        raise CommandError(Exit.REFUSED, _out_of_date_message(exported, command))
+        raise _out_of_date_error(exported, command)
     if exported.changes:
         print_message(f"{len(exported.files)} files, {len(exported.changes)} written")
     else:
@@ -125,10 +126,11 @@ def _format_export_command(site: Path, only: str | None, image: bool) -> str:
     return shlex.join(words)
 
 
-def _out_of_date_message(exported: Exported, command: str) -> str:
-    parts = []
+def _out_of_date_error(exported: Exported, command: str) -> CommandError:
+    causes = []
     if exported.changes:
-        parts.append(f"{len(exported.changes)} of {len(exported.files)} files differ. Next: {command}")
+        causes.append(f"{len(exported.changes)} of {len(exported.files)} files differ")
     if exported.todos:
-        parts.append(f"{len(exported.todos)} of your kustomizations need changes. Next: make the edits listed above")
-    return ". ".join(parts)
+        causes.append(f"{len(exported.todos)} of your kustomizations need changes")
+    edits = "make the edits listed above" if exported.todos else ""
+    return CommandError(Exit.REFUSED, ", and ".join(causes), safe_remedy(edits, command if exported.changes else ""))

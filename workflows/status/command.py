@@ -11,6 +11,7 @@ import typer
 
 from guards.exits import Exit
 from guards.kube.access import CLUSTER
+from guards.shared.messages.remedies import command_remedy
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.status.watching import watch_run
 from workflows.terminal.console import (
@@ -114,7 +115,7 @@ def _print_fleet_status(which: ClusterOptions, output: OutputFormat) -> None:
     if unreadable:
         status_command = f"capi-rollout status --cluster {unreadable[0].namespace}/{unreadable[0].cluster}"
         cause = f"{len(unreadable)} of {len(rows)} clusters are unreadable"
-        raise CommandError(Exit(unreadable[0].exit), f"{cause}. Next: {status_command}")
+        raise CommandError(Exit(unreadable[0].exit), cause, command_remedy(status_command))
 
 
 @handle_command_errors

@@ -95,7 +95,7 @@ def test_export_check_passes_after_export_and_fails_after_manual_edit(run: Run, 
     assert result.exit_code == 3
     assert result.stdout == f"update {template.relative_to(folder)}\n"
     assert "1 of " in result.stderr
-    assert "Next: capi-rollout export" in result.stderr
+    assert "Next:\n      capi-rollout export" in result.stderr
     result = run("export", "--diff")
     assert result.exit_code == 3
     assert "-# edited" in result.stdout
@@ -116,7 +116,7 @@ def test_command_after_a_failed_check_keeps_its_flags_and_makes_it_pass(
     run("export", "--site", str(site))
     for path in site.with_name("overlay").rglob("machine-deployment.yaml"):
         path.write_text(path.read_text() + "# edited\n")
-    suggested = shlex.split(run(*export, "--check").stderr.split("differ. Next: capi-rollout ")[1])
+    suggested = shlex.split(run(*export, "--check").stderr.split("differ\nNext:\n      capi-rollout ")[1])
     assert suggested == export
     assert (run(*suggested).exit_code, run(*export, "--check").exit_code) == (0, 0)
 

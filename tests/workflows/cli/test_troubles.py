@@ -130,7 +130,7 @@ def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> N
         ("export --site pool.yaml/rollout.yaml", 2, "cannot be read (Not a directory)"),
         ("plan --site .", 2, ".: cannot be read (Is a directory)"),
         ("submit --site .", 2, ".: cannot be read (Is a directory)"),
-        ("plan --kubeconfig .", 2, ". "),
+        ("plan --kubeconfig .", 2, "--kubeconfig .: no such file"),
         ("submit --kubeconfig pool.yaml/config", 2, "pool.yaml/config"),
         ("verify pool.yaml/overlay", 2, "pool.yaml/overlay: no such file or folder"),
         ("--install-completion", 1, "pool.yaml: File exists. Next: ls -ld"),
