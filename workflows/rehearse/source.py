@@ -28,6 +28,7 @@ from guards.parameters import KNOBS, Parameters, Scope
 from guards.shared.durations import format_duration
 from guards.shared.files import may_exist
 from guards.shared.messages.cli_hints import CLUSTERS
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.messages.text import did_you_mean
 from guards.shared.naming import CLUSTER_LABEL, WORKFLOW_TEMPLATE
 from guards.shared.preconditions import WORKLOADS_ENTRY
@@ -229,7 +230,9 @@ def _read_blueprint(client: Client, target: Parameters, run_parameters: dict[str
     control_planes = snapshot.pools_in_scope(Scope.CONTROL_PLANE)
     if not control_planes:
         reason = snapshot.control_plane_kind_error or "no control plane"
-        raise CommandError(Exit.REFUSED, f"Cluster {target.cluster_name}: {reason}. Next: kubectl get {CLUSTERS} -A")
+        raise CommandError(
+            Exit.REFUSED, f"Cluster {target.cluster_name}: {reason}", command_remedy(f"kubectl get {CLUSTERS} -A")
+        )
     (live_control_plane,) = control_planes
     workers = tuple(
         _convert_pool(snapshot, live_pool, drain_timeouts.get(live_pool.name))

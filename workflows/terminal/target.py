@@ -12,6 +12,7 @@ from guards.exits import Exit
 from guards.flags import BadInput, read_parameters
 from guards.parameters import USER_PARAMETER_SPECS, Parameters, Scope
 from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.messages.text import did_you_mean, short_repr
 from guards.shared.naming import ARGO_NAMESPACE, RUN_DEADLINE
 from workflows.terminal.problem import CommandError
@@ -101,7 +102,9 @@ def _check_replacement(arguments: Mapping[str, str]) -> None:
         return
     if not _is_machine_name(name):  # an empty one must not start a whole rollout
         cause = f"--replace needs the name of one Machine, not {short_repr(name)}"
-        raise CommandError(Exit.USAGE, f"{cause}. Next: kubectl -n {arguments['clusterNamespace']} get {MACHINES}")
+        raise CommandError(
+            Exit.USAGE, cause, command_remedy(f"kubectl -n {arguments['clusterNamespace']} get {MACHINES}")
+        )
     contradictions = {
         "--repair": arguments.get("repair") == "true",
         "--pool": arguments.get("pools"),

@@ -144,7 +144,10 @@ def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fau
 @pytest.mark.parametrize(
     ("flags", "said"),
     [
-        ("--fault secnd-failure", "'secnd-failure', did you mean second-failure. Next: capi-rollout rehearse --help"),
+        (
+            "--fault secnd-failure",
+            "'secnd-failure', did you mean second-failure\nNext:\n      capi-rollout rehearse --help",
+        ),
         ("--fault stuck@worker", "prod has no pool 'worker', did you mean workers"),
         ("--fault Q-silent@gpu", "control-plane only"),
         ("--fault stuck@gpu --only cpu", "no machine of gpu"),
@@ -152,7 +155,7 @@ def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fau
         ("--only gpus", "prod has no such pool, did you mean gpu"),
         ("--fault second-failure --only one", "one has one machine"),
         ("--site rollout.yaml", "omit --site"),
-        ("--cluster lab", "default/prod. Next: omit --cluster"),
+        ("--cluster lab", "default/prod\nNext: omit --cluster"),
         ("stuck", "--fault stuck"),
         ("--compare --log", "--compare prints one chart of both modes"),
         ("--compare --pool one", "cannot hold the pools"),
@@ -314,4 +317,4 @@ def test_fault_that_needs_talos_is_refused_for_a_kubeadm_cluster(run: Run, folde
 def test_mistyped_cluster_names_the_config_file_and_the_closest_cluster(run: Run) -> None:
     result = run("rehearse", "--site", "rollout.yaml", "--cluster", "homelb")
     assert result.exit_code == Exit.USAGE
-    assert "rollout.yaml has no cluster default/homelb, did you mean default/homelab? Next: " in result.stderr
+    assert "rollout.yaml has no cluster default/homelb, did you mean default/homelab?\nNext: " in result.stderr

@@ -96,7 +96,7 @@ def _wrap_single_mapping(value: object) -> object:
 
 def _validate_protect(value: object) -> object:
     if not (isinstance(value, bool) or value == "strict"):
-        raise ValueError(f"seen {describe_value(value)}, expected strict or false")
+        raise ValueError(f"seen {describe_value(value)}, expected true or false")
     return migrate_protect(value)
 
 

@@ -1,4 +1,4 @@
-"""Tests of `protect: strict`: the config key, its exported manifests, and what the commands report."""
+"""Tests of `protect: true`: the config key, its exported manifests, and what the commands report."""
 
 import json
 import re
@@ -37,7 +37,7 @@ TWO = {"parameters": {"maxConcurrentUnavailable": "2"}}
 
 @pytest.mark.parametrize("value", ["Strict", "true", "on", "", 1, ["strict"]])
 def test_other_values_of_protect_get_one_error_that_lists_the_valid_ones(tmp_path: Path, value: object) -> None:
-    with pytest.raises(SiteError, match=r"(?s)1 error\n.*protect.*expected strict or false"):
+    with pytest.raises(SiteError, match=r"(?s)1 error\n.*protect.*expected true or false"):
         site(tmp_path, enforce=True, protect=value)
 
 
