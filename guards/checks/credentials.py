@@ -4,6 +4,7 @@ Error messages never quote a credential. They name its `origin` instead, such as
 """
 
 import base64
+import threading
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -38,6 +39,7 @@ def mounted_secret_reader(folder: Path) -> SecretReader:
 
 def make_secret_reader(cluster: ManagementCluster, run_namespace: str) -> SecretReader:
     """Return a function that reads a Secret's key from the API server. A step's pod reads mounted files instead."""
+    lock = threading.Lock()  # or each thread would request a Secret that all clusters share
 
     @cache
     def read_data(secret: str) -> Object:
@@ -47,7 +49,8 @@ def make_secret_reader(cluster: ManagementCluster, run_namespace: str) -> Secret
             return {}
 
     def read(secret: str, key: str) -> bytes | None:
-        return base64.b64decode(read_data(secret).get(key) or "") or None
+        with lock:
+            return base64.b64decode(read_data(secret).get(key) or "") or None
 
     return read
 

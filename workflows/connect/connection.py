@@ -145,7 +145,20 @@ class Connector:
             )
         return server
 
-    def undo(self, client: Client | None) -> None:
+    def disconnect(self, access: KubeconfigAndContext, *, store_only: bool) -> None:
+        """Undo `connect`. With `store_only`, the workload cluster is not contacted."""
+        if store_only:
+            self._undo(client=None)
+            return
+        # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
+        with ExitStack() as stack:
+            try:
+                client = stack.enter_context(self.workload_cluster.open_client(*access))
+            except CommandError as error:
+                raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
+            self._undo(client)
+
+    def _undo(self, client: Client | None) -> None:
         """Remove the Cluster's kubeconfigs and, given a client of the workload cluster, its accounts and node test."""
         live = _read_workload_objects(client, desired=()) if client else {}
         store_writes = self._read_store([KUBECONFIGS_SECRET]).plan_writes(kubeconfigs={})
@@ -240,12 +253,18 @@ def _explain_failure(write: WriteRequest) -> Iterator[None]:
 
 def _read_workload_objects(client: Client, desired: Iterable[Object]) -> dict[ObjectRef, Object]:
     """Return the live objects of the accounts, and those of the node test even if it is no longer desired."""
-    manifests = list(desired)
-    with suppress(NotFound, Forbidden):  # an operator who never deployed the test needs no right to look for it
-        client.get(NAMESPACE, CLUSTER_WIDE, NODE_TEST_NAMESPACE.name)
-        manifests += objects.build_objects(accounts=(), node_test_image=NODE_TEST_IMAGE)  # only for their names
-    refs = map(objects.object_ref, manifests)
-    return _read_objects(client, ACCOUNT_KINDS.values(), namespace=ACCOUNT_NAMESPACE, label=ACCESS_LABEL, refs=refs)
+    refs = [objects.object_ref(manifest) for manifest in desired]
+    live: dict[ObjectRef, Object] = {}
+    try:
+        live[NODE_TEST_NAMESPACE] = client.get(NAMESPACE, CLUSTER_WIDE, NODE_TEST_NAMESPACE.name)
+    except NotFound:  # nor does anything in it exist
+        refs = [ref for ref in refs if ref != NODE_TEST_NAMESPACE and ref.namespace != NODE_TEST_NAMESPACE.name]
+    except Forbidden:
+        pass  # an operator who never deployed the test needs no right to look for it
+    else:
+        refs += map(objects.object_ref, objects.build_objects(accounts=(), node_test_image=NODE_TEST_IMAGE))
+    unread = [ref for ref in dict.fromkeys(refs) if ref not in live]
+    return live | _read_objects(client, ACCOUNT_KINDS.values(), ACCOUNT_NAMESPACE, label=ACCESS_LABEL, refs=unread)
 
 
 def _read_objects(
@@ -332,6 +351,18 @@ class ConnectRequest:
         detected = detect(workload, volume_policy(self.site, self.cluster_config), list_pool_keys(self.cluster_config))
         return list(detected.notes(held=self.site.preconditions.local_volumes))
 
+    def connector(
+        self, management: Client, *, confirm: Callable[[list[str]], None], report: Callable[[str], None]
+    ) -> Connector:
+        return Connector(
+            WorkloadCluster(management, self.cluster_namespace, self.cluster_name),
+            self.runs_namespace,
+            confirm=confirm,
+            report_progress=report,
+            may_lack_hooks=self.may_lack_hooks,
+            node_test_image=self.node_test_image,
+        )
+
     def run(  # noqa: PLR0913 - the flags of the command
         self,
         management: Client,
@@ -349,18 +380,10 @@ class ConnectRequest:
         unless the operator accepts them. `report` receives each line of progress.
         """
         require_url(server)
-        workload = WorkloadCluster(management, self.cluster_namespace, self.cluster_name)
-        connector = Connector(
-            workload,
-            self.runs_namespace,
-            confirm=confirm,
-            report_progress=report,
-            may_lack_hooks=self.may_lack_hooks,
-            node_test_image=self.node_test_image,
-        )
-
+        connector = self.connector(management, confirm=confirm, report=report)
+        workload = connector.workload_cluster
         if self.cluster_config is None:
-            self._undo(connector, access, store_only=store_only)
+            connector.disconnect(access, store_only=store_only)
             return self._build_document(connector, server="", notes=[])
 
         kubeconfig, context = access
@@ -384,16 +407,3 @@ class ConnectRequest:
             "changes": connector.change_messages,
             "notes": notes,
         }
-
-    @staticmethod
-    def _undo(connector: Connector, access: KubeconfigAndContext, *, store_only: bool) -> None:
-        if store_only:
-            connector.undo(client=None)
-            return
-        # The hint about --store-only fits a cluster that cannot be reached, but not a deletion that fails.
-        with ExitStack() as stack:
-            try:
-                client = stack.enter_context(connector.workload_cluster.open_client(*access))
-            except CommandError as error:
-                raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
-            connector.undo(client)

@@ -25,6 +25,7 @@ from guards.kube.fields import get_str
 from guards.shared.workload_access import HEARTBEAT_ACCESS, AccessRule
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, READER_ACCOUNT, Account, describe_grant
 from workflows.connect.kubeconfigs import Credential
+from workflows.connect.rights import caller_reviewer
 from workflows.connect.workload import WORKLOAD_LIMITS, open_kubeconfig_client
 from workflows.terminal.problem import CommandError
 
@@ -99,7 +100,7 @@ def _verify_account(client: Client, account: Account) -> None:
 def _find_fault(client: Client, account: Account) -> str:
     """Return a phrase such as "may not list nodes", or an empty string if the account has all its rights."""
     try:
-        missing = find_missing_permissions(client, account.grants)
+        missing = review_account(client, account)
     except Unauthenticated:  # another API server may not know the token yet
         return _rejection_fault(client)
     return f"may not {'; '.join(missing)}" if missing else ""
@@ -119,6 +120,12 @@ def _verify_reader(client: Client) -> None:
         advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
         message = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored. Next: {advice}"
         raise CommandError(Exit.REFUSED, message) from None
+
+
+def review_account(client: Client, account: Account) -> list[str]:
+    """Return the rights that the account lacks. `client` has its credentials. Raises KubeError."""
+    reviewer = caller_reviewer(client, [grant.namespace for grant in account.grants])
+    return find_missing_permissions(reviewer, account.grants)
 
 
 def find_missing_permissions(account: Reviewer, grants: Iterable[AccessRule]) -> list[str]:

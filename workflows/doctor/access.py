@@ -5,23 +5,24 @@ right. This module makes the requests, and `checks.credentials` reports the resu
 """
 
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
 
-from guards.checks.credentials import SecretReader, make_secret_reader
-from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
-from guards.checks.session import require_read_only
+from guards.checks.credentials import make_secret_reader
+from guards.checks.outcome import UnusableCredential
+from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError, Unauthenticated
 from guards.shared.naming import talosconfig_key
-from guards.shared.workload_access import HEARTBEAT_ACCESS, KUBECONFIGS_SECRET, connected_marker_key
+from guards.shared.workload_access import (
+    HEARTBEAT_ACCESS,
+    KUBECONFIGS_SECRET,
+    WORKLOAD_READ_SECONDS,
+    connected_marker_key,
+)
 from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
-from workflows.connect.proof import find_missing_permissions
-from workflows.connect.workload import open_kubeconfig_client
+from workflows.connect.proof import review_account
 from workflows.site import Cluster, Site
-from workflows.terminal.problem import CommandError
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +42,6 @@ class ClusterAccess:
     read_error: str = ""  # why the Secrets could not be read
 
 
-def review_access(client: Client, site: Site) -> tuple[ClusterAccess, ...]:
-    read_secret = make_secret_reader(client, site.argo.namespace)
-    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        return tuple(threads.map(partial(_review_cluster, read_secret, site), site.clusters))
-
-
 def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     """Return the enforced clusters that are known to lack a kubeconfig which their runs need."""
     read_secret = make_secret_reader(client, site.argo.namespace)
@@ -60,19 +55,21 @@ def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     return clusters
 
 
-def _review_cluster(read_secret: SecretReader, site: Site, cluster: Cluster) -> ClusterAccess:
+def review_cluster(site: Site, cluster: Cluster, workload: WorkloadCluster) -> ClusterAccess:
     """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
     key = talosconfig_key(cluster.namespace, cluster.name)  # kubeconfigs are stored under the same key
     try:
         # `connect` writes this key to mark the cluster as connected.
         mark_key = connected_marker_key(cluster.namespace, cluster.name)
-        connected = bool(read_secret(KUBECONFIGS_SECRET, mark_key))
+        connected = bool(workload.read_secret(KUBECONFIGS_SECRET, mark_key))
         accounts = _accounts_in_use(site, cluster, connected=connected)
-        kubeconfigs = {account: read_secret(account.kubeconfig_secret_name, key) for account in accounts}
+        is_stored = {account: bool(workload.read_secret(account.kubeconfig_secret_name, key)) for account in accounts}
     except KubeError as error:
         return ClusterAccess(cluster, read_error=str(error))
 
-    reviews = [_review_account(account, kubeconfig) for account, kubeconfig in kubeconfigs.items()]
+    reviews = []
+    for account, has_kubeconfig in is_stored.items():
+        reviews.append(_log_in(workload, account) if has_kubeconfig else AccountReview(account, "is missing"))
     return ClusterAccess(cluster, connected, tuple(reviews))
 
 
@@ -91,16 +88,14 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
     yield from other_accounts
 
 
-def _review_account(account: Account, kubeconfig: bytes | None) -> AccountReview:
-    """Log in with the kubeconfig, and check the account's rights. The read-only account must be unable to write."""
-    if not kubeconfig:
-        return AccountReview(account, unusable_reason="is missing")
+def _log_in(workload: WorkloadCluster, account: Account) -> AccountReview:
+    """Open a session as a run does, and check the account's rights. The read-only account must be unable to write."""
+    if account.name != READER_ACCOUNT:
+        workload = replace(workload, is_read_only=False)
     try:
-        with open_kubeconfig_client(kubeconfig, account.kubeconfig_secret_name) as client:
-            missing = find_missing_permissions(client, account.grants)
-            if account.name == READER_ACCOUNT:
-                require_read_only(client, "it")  # "it" is the subject of the error message
-    except (CommandError, Unauthenticated, UnusableCredential) as error:
+        with workload.session(account.kubeconfig_secret_name, WORKLOAD_READ_SECONDS) as client:
+            missing = review_account(client, account)
+    except (Unauthenticated, UnusableCredential) as error:
         return AccountReview(account, unusable_reason=f"is unusable: {error}")
     except KubeError as error:
         return AccountReview(account, read_error=str(error))

@@ -7,47 +7,43 @@ A policy can exist without working, for example if its binding is missing. Each 
 write to the RolloutPermit that it always rejects. If the API server accepts the probe, the policy is not in effect.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from itertools import chain
 from operator import call
 
-from guards.checks.credentials import make_secret_reader
-from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
-from guards.checks.session import WorkloadCluster
+from guards.checks.outcome import MAX_PARALLEL_CHECKS
 from guards.core.permits import Gate
 from guards.kube.access import ANY_LABELS, CLAIM, CLUSTER, LEASE, ROLLOUT_PERMIT, WORKFLOW_TEMPLATE_KIND, Kind
 from guards.kube.api.client import Client
 from guards.kube.api.permissions import missing_permissions
-from guards.kube.capi.control_planes.talos import TALOS
 from guards.kube.errors import Invalid, KubeError, Malformed
 from guards.kube.fields import get_str
-from guards.kube.permits import with_status
+from guards.kube.permits import parse_gate, with_status
 from guards.kube.policy_probe import PolicyProblem, probe_enforcement
-from guards.kube.ports import ManagementCluster, Object
-from guards.shared.naming import WORKFLOW_TEMPLATE
-from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
+from guards.kube.ports import Clock, ManagementCluster, Object
+from guards.shared.naming import WORKFLOW_TEMPLATE, permit_name
 from guards.storage.local_volumes import read_local_volumes
-from workflows.connect.volumes import VolumeSurvey, list_pool_keys, survey_volumes, volume_policy
-from workflows.doctor import access, expected
+from workflows.connect.rights import account_reviewer
+from workflows.doctor import expected
 from workflows.doctor.dependencies import claims_of, config_maps_of, select_dependencies
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, CONFIG_MAP, DEPLOYMENT, STORAGE_CLASS, ObjectKey
-from workflows.doctor.node_tests import WorkloadLookup, survey_node_tests
+from workflows.doctor.workload_clusters import with_workload_clusters
 from workflows.live.batching import batching
 from workflows.live.checks import CheckEvaluation, evaluate_checks_once
-from workflows.live.gate import Liveness, PolicyTestResult, check_policy
+from workflows.live.gate import Liveness, PolicyProbe, PolicyTestResult, check_policy
 from workflows.manifests import rbac
 from workflows.manifests.admission import protection
-from workflows.plan.undrained import ControlPlaneWorkloads, read_control_plane_workloads
 from workflows.site import Cluster, Site
 from workflows.site.check_levels import collect_cluster_checks
-from workflows.site.cluster_parameters import drains_control_plane
 
 _ANY_NAME = ""  # in an access review, it asks about every object of a kind
+_PolicyTest = Callable[[Client, DoctorFacts, Cluster], PolicyTestResult]
+_PolicyTestResults = dict[tuple[str, str], PolicyTestResult | KubeError]  # by the Cluster's namespace and name
 
 
 def collect_facts(client: Client, site: Site) -> DoctorFacts:
@@ -57,22 +53,22 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
     for account in expected.required_accounts(site):
         permissions[account] = _result_or_error(_find_missing_permissions, client, site, account)
 
-    # The surveys share these, so that each kubeconfig is read, and proven to be read-only, once for all of them.
-    secrets = make_secret_reader(client, site.argo.namespace)
-    workload_of = cache(partial(WorkloadCluster, read_secret=secrets))
-
     protected_clusters = [cluster for cluster in site.clusters if site.protects(cluster)]
-    prove_protection = partial(check_policy, send_probe=_probe_protection)
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
+
+        def test_each(clusters: Sequence[Cluster], test: _PolicyTest) -> _PolicyTestResults:
+            results = threads.map(partial(_result_or_error, test, client, facts), clusters)
+            return dict(zip([(cluster.namespace, cluster.name) for cluster in clusters], results, strict=True))
+
+        gate_test_results = test_each(site.enforced, _prove_gate)
+        protection_test_results = test_each(protected_clusters, _prove_protection)
+
     return replace(
-        facts,
+        with_workload_clusters(client, facts),
         missing_permissions=permissions,
-        cluster_access=access.review_access(client, site),
-        volume_surveys=_survey_clusters(site, workload_of),
-        node_test_surveys=survey_node_tests(client, site, workload_of),
-        undrained_workloads=_survey_control_planes(client, facts, workload_of),
         health_check_results=_try_health_checks(client, site),
-        gate_test_results=_probe_clusters(client, site.enforced, _prove_gate),
-        protection_test_results=_probe_clusters(client, protected_clusters, prove_protection),
+        gate_test_results=gate_test_results,
+        protection_test_results=protection_test_results,
     )
 
 
@@ -160,23 +156,13 @@ def _result_or_error[**P, T](request: Callable[P, T], *args: P.args, **kwargs: P
         return error
 
 
-def _probe_clusters(
-    client: Client, clusters: Iterable[Cluster], probe_policy: Callable[[Client, str, str], PolicyTestResult]
-) -> dict[tuple[str, str], PolicyTestResult | KubeError]:
-    """Probe an admission policy for each cluster, and return the results by namespace and name."""
-    keys = [(cluster.namespace, cluster.name) for cluster in clusters]
-    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        results = threads.map(lambda key: _result_or_error(probe_policy, client, *key), keys)
-        return dict(zip(keys, results, strict=True))
-
-
 def _find_missing_permissions(client: Client, site: Site, account: str) -> list[str]:
     """Return the permissions that the exported Roles grant this ServiceAccount, but that it lacks in the cluster."""
-    reviewer = client.reviewer_for(f"{rbac.service_account_namespace(site, account)}:{account}")
+    roles = [role for role in rbac.list_bound_roles(site) if account in role.service_account_names]
+    account_namespace = rbac.service_account_namespace(site, account)
+    reviewer = account_reviewer(client, account_namespace, account, [role.namespace for role in roles])
     reviews = []
-    for role in rbac.list_bound_roles(site):
-        if account not in role.service_account_names:
-            continue
+    for role in roles:
         for rule in role.rules:
             # An access review needs only the group and the resource, not a kind's name or versions.
             kinds = [Kind("", rule.group, resource, ()) for resource in rule.resources]
@@ -186,24 +172,42 @@ def _find_missing_permissions(client: Client, site: Site, account: str) -> list[
         return list(chain.from_iterable(threads.map(call, reviews)))
 
 
-def _prove_gate(client: Client, namespace: str, name: str) -> PolicyTestResult:
-    """Test the gate's admission policy, and then whether it enforces the expiry of permits.
+def _prove_gate(client: Client, facts: DoctorFacts, cluster: Cluster) -> PolicyTestResult:
+    """Test the gate's admission policy, and whether it enforces the expiry of permits.
 
     If it is in effect but permits do not expire, the result is LIVE and its `failure_reason` says why they do not.
     """
-    result = check_policy(client, namespace, name)
+    probe_expiry = partial(_expiry_problem, client)
+    if _passes_at_once(client, facts, cluster, probe_expiry):
+        return PolicyTestResult(Liveness.LIVE)
+
+    result = check_policy(client, cluster.namespace, cluster.name)
     if result.state is not Liveness.LIVE:
         return result
 
-    expiry_result = check_policy(client, namespace, name, lambda _, gate: _expiry_problem(client, gate))
+    expiry_result = check_policy(client, cluster.namespace, cluster.name, probe_expiry)
     if expiry_result.state is Liveness.DOWN:
         return PolicyTestResult(Liveness.LIVE, expiry_result.failure_reason)
     return result
 
 
-def _expiry_problem(client: Client, gate: Gate) -> PolicyProblem | None:
-    """Return why the installed policy would accept an expired permit, or None if it enforces expiries."""
-    reason = probe_enforcement(client, client, gate).no_expiry_reason
+def _prove_protection(client: Client, facts: DoctorFacts, cluster: Cluster) -> PolicyTestResult:
+    if _passes_at_once(client, facts, cluster, _probe_protection):
+        return PolicyTestResult(Liveness.LIVE)
+    return check_policy(client, cluster.namespace, cluster.name, _probe_protection)
+
+
+def _passes_at_once(client: Client, facts: DoctorFacts, cluster: Cluster, probe: PolicyProbe) -> bool:
+    """Return whether a probe passes with the RolloutPermit in `facts`. The API server refuses one that is outdated."""
+    with suppress(KubeError):
+        rollout_permit = facts.get(ROLLOUT_PERMIT, cluster.namespace, permit_name(cluster.name))
+        return rollout_permit is not None and probe(client, parse_gate(rollout_permit)) is None
+    return False
+
+
+def _expiry_problem(clock: Clock, cluster: ManagementCluster, gate: Gate) -> PolicyProblem | None:
+    """Return why the installed policy would accept an expired permit, or None if it is live and enforces expiries."""
+    reason = probe_enforcement(cluster, clock, gate).no_expiry_reason
     return PolicyProblem(reason) if reason else None
 
 
@@ -220,45 +224,6 @@ def _probe_protection(cluster: ManagementCluster, gate: Gate) -> PolicyProblem |
             return None
         return PolicyProblem(f"the admission policy cannot be evaluated ({error})")
     return PolicyProblem("no admission policy rejected the probe")
-
-
-def _survey_clusters(site: Site, workload_of: WorkloadLookup) -> dict[str, VolumeSurvey | str]:
-    """Return the result or the error for each cluster whose runs read its volumes, by NAMESPACE/NAME."""
-    clusters = site.enforced if site.preconditions.local_volumes else ()
-    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        results = threads.map(partial(_survey_cluster, workload_of, site), clusters)
-    return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}
-
-
-def _survey_cluster(workload_of: WorkloadLookup, site: Site, cluster: Cluster) -> VolumeSurvey | str:
-    """Return the cluster's volumes that the config file does not account for, or the message of the read error."""
-    try:
-        workload = workload_of(cluster.namespace, cluster.name)
-        with workload.session(KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS) as reader:
-            return survey_volumes(reader, volume_policy(site, cluster), list_pool_keys(cluster))
-    except (KubeError, OSError, UnusableCredential, ValueError) as error:
-        return str(error)
-
-
-def _survey_control_planes(
-    client: Client, facts: DoctorFacts, workload_of: WorkloadLookup
-) -> dict[str, ControlPlaneWorkloads]:
-    """Return what runs on each Talos control plane that nothing drains, by the Cluster's NAMESPACE/NAME."""
-    site = facts.site
-    try:
-        self_managed = facts.self_managed_cluster()
-    except KubeError:
-        self_managed = None  # each cluster is then read with its stored kubeconfig
-
-    def survey(cluster: Cluster) -> ControlPlaneWorkloads:
-        workload = workload_of(cluster.namespace, cluster.name)
-        return read_control_plane_workloads(client, workload, manages_itself=cluster is self_managed)
-
-    clusters = [cluster for cluster in site.clusters if site.adapter_of(cluster) is TALOS]
-    clusters = [cluster for cluster in clusters if not drains_control_plane(site, cluster)]
-    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        results = threads.map(survey, clusters)
-    return {f"{cluster.namespace}/{cluster.name}": result for cluster, result in zip(clusters, results, strict=True)}
 
 
 def _try_health_checks(client: Client, site: Site) -> tuple[CheckEvaluation, ...]:

@@ -1,26 +1,20 @@
 """Read the node test of each workload cluster with the account that runs use. `checks.node_tests` reports on it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from functools import partial
 
-from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
-from guards.checks.session import WorkloadCluster
+from guards.checks.outcome import MAX_PARALLEL_CHECKS
 from guards.kube.access import ANY_LABELS, CLUSTER_WIDE
-from guards.kube.api.client import Client
-from guards.kube.errors import KubeError
 from guards.kube.fields import get_str
 from guards.kube.ports import Clock, Object
 from guards.shared.node_test import DAEMON_SET, NAMESPACE
-from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.storage.volumes import NODE
 from guards.workloads.node_tests import NodeTestReader, Outcomes
 from guards.workloads.reader import KINDS, SessionFactory, WorkloadReader, read_node_state
-from workflows.site import Cluster, Site
 
 MAX_NODES = 20  # each costs six requests
-WorkloadLookup = Callable[[str, str], WorkloadCluster]  # takes the namespace and the name of a Cluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,24 +26,8 @@ class NodeTestSurvey:
     read_error: str = ""
 
 
-def survey_node_tests(client: Client, site: Site, workload_of: WorkloadLookup) -> dict[str, NodeTestSurvey]:
-    """Return each cluster's survey by NAMESPACE/NAME. Where the test is off, it only looks for a leftover."""
-
-    def survey(cluster: Cluster) -> NodeTestSurvey:
-        workload = workload_of(cluster.namespace, cluster.name)
-        sessions = partial(workload.session, KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS)
-        try:
-            return _read_survey(sessions, client, is_enabled=bool(site.node_test_image_of(cluster)))
-        except (KubeError, OSError, UnusableCredential, ValueError) as error:
-            return NodeTestSurvey(read_error=str(error))
-
-    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
-        surveys = threads.map(survey, site.clusters)
-    names = [f"{cluster.namespace}/{cluster.name}" for cluster in site.clusters]
-    return dict(zip(names, surveys, strict=True))
-
-
-def _read_survey(sessions: SessionFactory, clock: Clock, *, is_enabled: bool) -> NodeTestSurvey:
+def survey_node_test(sessions: SessionFactory, clock: Clock, *, is_enabled: bool) -> NodeTestSurvey:
+    """Read one cluster's node test. Where the test is off, only look for a leftover."""
     with sessions() as reader:
         daemon_sets = reader.list(KINDS["DaemonSet"], NAMESPACE, ANY_LABELS, dict)
         daemon_set = next((found for found in daemon_sets if get_str(found, "metadata", "name") == DAEMON_SET), None)

@@ -17,10 +17,10 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from workflows.connect import objects
 from workflows.connect.accounts import describe_grant, required_accounts
-from workflows.connect.connection import Connector, ConnectPreview, ConnectRequest, require_url
-from workflows.connect.workload import WorkloadCluster
+from workflows.connect.connection import ConnectPreview, ConnectRequest, require_url
 from workflows.doctor.facts import DoctorFacts
 from workflows.install.steps import InstallStep
+from workflows.live.batching import batching
 from workflows.site import Cluster, Site
 from workflows.terminal.console import print_message
 from workflows.terminal.notes import ClusterNote
@@ -57,51 +57,50 @@ class _AccessChange:
     route: WorkloadRoute
     store_only: bool = False
     shown_warnings: Sequence[str] = ()
-    shown_notes: Sequence[str] = ()
 
     def run(self) -> None:
+        connector = self.request.connector(self.client, confirm=self._reject_new_warnings, report=_print_indented)
         access = self.route.kubeconfig, self.route.context
-        self.request.run(
-            self.client,
-            access,
-            self.route.server,
-            store_only=self.store_only,
-            confirm=self._reject_new_warnings,
-            report=self._print_if_new,
-        )
+        if self.request.cluster_config is None:
+            connector.disconnect(access, store_only=self.store_only)
+            return
+        with connector.workload_cluster.open_client(*access) as workload_client:
+            connector.connect(workload_client, self.request.accounts, self.route.server, store_only=False)
 
     def _reject_new_warnings(self, warnings: list[str]) -> None:
         _reject_warnings([warning for warning in warnings if warning not in self.shown_warnings])
 
-    def _print_if_new(self, line: str) -> None:
-        if line not in self.shown_notes:
-            print_message(f"   {line}")
+
+def _print_indented(line: str) -> None:
+    print_message(f"   {line}")
 
 
-def connect_step(
-    client: Client, site: Site, root: Path, cluster: Cluster, route: WorkloadRoute
-) -> tuple[InstallStep, list[ClusterNote]]:
-    """Return the step that connects a cluster, with its warnings and the notes on its storage."""
+def connect_steps(
+    client: Client, site: Site, root: Path, route: WorkloadRoute
+) -> tuple[list[InstallStep], list[ClusterNote]]:
+    """Return the steps that connect the enforced clusters, with their warnings and the notes on their storage."""
     # A Python program can export hooks that the config file does not list.
     may_lack_hooks = was_exported_by_a_program(root)
-    request = ConnectRequest(
-        site,
-        runs_namespace=site.argo.namespace,
-        cluster_namespace=cluster.namespace,
-        cluster_name=cluster.name,
-        cluster_config=cluster,
-        may_lack_hooks=may_lack_hooks,
-    )
-    preview, storage_notes = _preview_request(client, request, route)
+    reader = batching(client, [(cluster.namespace, cluster.name) for cluster in site.enforced])
+    steps, notes = [], []
+    for cluster in site.enforced:
+        request = ConnectRequest(
+            site,
+            runs_namespace=site.argo.namespace,
+            cluster_namespace=cluster.namespace,
+            cluster_name=cluster.name,
+            cluster_config=cluster,
+            may_lack_hooks=may_lack_hooks,
+        )
+        preview, storage_notes = _preview_request(reader, request, route)
 
-    name = f"{cluster.namespace}/{cluster.name}"
-    shown_notes = [f"{name}: {note}" for note in storage_notes]
-    change = _AccessChange(client, request, route, shown_warnings=preview.warnings, shown_notes=shown_notes)
-    step = InstallStep(
-        f"Give runs their own ServiceAccounts in cluster {name}", change.run, _describe_changes(request, preview)
-    )
-    warnings = [f"warning: {warning}" for warning in preview.warnings]
-    return step, [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
+        name = f"{cluster.namespace}/{cluster.name}"
+        change = _AccessChange(client, request, route, shown_warnings=preview.warnings)
+        title = f"Give runs their own ServiceAccounts in cluster {name}"
+        steps.append(InstallStep(title, change.run, _describe_changes(request, preview)))
+        warnings = [f"warning: {warning}" for warning in preview.warnings]
+        notes += [ClusterNote(name, note) for note in (*warnings, *storage_notes)]
+    return steps, notes
 
 
 def _describe_changes(request: ConnectRequest, preview: ConnectPreview) -> tuple[str, ...]:
@@ -139,15 +138,8 @@ def disconnect_step(
 
 def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[ConnectPreview, list[str]]:
     """Return what `connect` would change, and its notes on the cluster's storage."""
-    workload = WorkloadCluster(client, request.cluster_namespace, request.cluster_name)
-    connector = Connector(
-        workload,
-        request.runs_namespace,
-        confirm=_reject_warnings,  # a preview asks for no confirmation
-        report_progress=print_message,
-        may_lack_hooks=request.may_lack_hooks,
-        node_test_image=request.node_test_image,
-    )
+    connector = request.connector(client, confirm=_reject_warnings, report=print_message)  # a preview uses neither
+    workload = connector.workload_cluster
     try:
         with workload.open_client(route.kubeconfig, route.context) as workload_client:
             preview = connector.preview_changes(workload_client, request.accounts, store_only=False)

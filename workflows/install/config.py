@@ -58,7 +58,7 @@ class InstallFlags:
 class PreparedConfig:
     """The config to install, with the notes that the operator sees before agreeing."""
 
-    site: Site
+    facts: DoctorFacts  # the site, and the objects that it concerns
     steps: tuple[InstallStep, ...]  # the step that writes the file, if it is new
     notes: tuple[Note, ...]
     may_have_pending_rollout: bool
@@ -91,7 +91,7 @@ def prepare_new(client: Client, controllers: list[Object], flags: InstallFlags) 
     details = (*_summarize_config(facts), text.BACKSTOP_NOTE)
     step = InstallStep(f"Write {flags.config_path}", write, details)
     notes: tuple[Note, ...] = (*found.collect_notes(clusters), *argo_settings.notes)
-    return PreparedConfig(site, (step,), notes, any(cluster.may_have_pending_rollout for cluster in clusters))
+    return PreparedConfig(facts, (step,), notes, any(cluster.may_have_pending_rollout for cluster in clusters))
 
 
 def load_existing(client: Client, controllers: list[Object], flags: InstallFlags) -> PreparedConfig:
@@ -115,7 +115,7 @@ def load_existing(client: Client, controllers: list[Object], flags: InstallFlags
             may_have_pending_rollout |= cluster.may_have_pending_rollout
         else:
             notes.append(ClusterNote(str(cluster), f"left out: {flags.config_path} does not list it"))
-    return PreparedConfig(site, steps=(), notes=tuple(notes), may_have_pending_rollout=may_have_pending_rollout)
+    return PreparedConfig(facts, steps=(), notes=tuple(notes), may_have_pending_rollout=may_have_pending_rollout)
 
 
 def _find_conflicts(site: Site, flags: InstallFlags) -> Iterator[str]:

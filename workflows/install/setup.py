@@ -80,12 +80,11 @@ def plan_install(
         prepared_config = config.load_existing(client, controllers, flags)
     else:
         prepared_config = config.prepare_new(client, controllers, flags)
-    site = prepared_config.site
+    site = prepared_config.facts.site
     root = flags.config_path.parent
 
     export_steps, export_notes = manifests.export_steps(site, flags.config_path, applies=flags.applies(site))
-    template = build_template(site) if site.has_hooks else None
-    facts = collect_stored_objects(client, site, template)
+    facts = collect_stored_objects(client, site, build_template(site)) if site.has_hooks else prepared_config.facts
     warnings = _require_installable(client, facts, flags, connects=route is not None)
 
     steps = [*prepared_config.steps, *export_steps]
@@ -94,10 +93,9 @@ def plan_install(
     # Connect before the gate is applied. Otherwise it would hold every machine while runs cannot read the cluster.
     if route:
         route.require_one_cluster(site)
-        for cluster in site.enforced:
-            step, storage_notes = access.connect_step(client, site, root, cluster, route)
-            steps.append(step)
-            notes += storage_notes
+        connect_steps, connect_notes = access.connect_steps(client, site, root, route)
+        steps += connect_steps
+        notes += connect_notes
     if flags.applies(site):
         steps.append(manifests.apply_step(client, facts, root, kubeconfig))
     if flags.shortens_sync_period:

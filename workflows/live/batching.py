@@ -42,7 +42,7 @@ class _BatchingClient:
 
         self.allowed = cache(client.allowed)
         self.discovered = cache(client.discovered)
-        self._list_all_namespaces = cache(lambda kind, labels: client.list(kind, _ALL_NAMESPACES, labels, dict))
+        self._list_as_asked = cache(lambda kind, namespace, labels: client.list(kind, namespace, labels, dict))
         self._list_for_all = cache(self._list_and_group)
         self._objects: dict[tuple[Kind, str, str], Object] = {}  # by kind, namespace and name
         self._get_counts: Counter[tuple[Kind, str]] = Counter()  # by kind and namespace
@@ -91,11 +91,9 @@ class _BatchingClient:
 
     def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         """List objects, from a response that all clusters share if the selector allows that."""
-        if namespace == _ALL_NAMESPACES:  # the same answer for every cluster
-            return [read(manifest) for manifest in self._list_all_namespaces(kind, labels)]
-
-        if not all(map(_EQUALITY.fullmatch, filter(None, labels.split(",")))):  # only those are evaluated locally
-            return self._client.list(kind, namespace, labels, read)
+        # Only equalities are evaluated locally.
+        if namespace == _ALL_NAMESPACES or not all(map(_EQUALITY.fullmatch, filter(None, labels.split(",")))):
+            return [read(manifest) for manifest in self._list_as_asked(kind, namespace, labels)]
 
         selector = _parse_selector(labels)
         cluster_label = next((key for key in _CLUSTER_LABELS if key in selector), "")

@@ -23,6 +23,7 @@ from guards.kube.api.reader import ObjectReader
 from guards.kube.api.resource_versions import VersionTracker
 from guards.kube.api.watch import ChangedKinds, Watcher, WatchTarget, start_watchers
 from guards.kube.errors import NotServed, Unreachable
+from guards.kube.fields import get_list, get_str
 from guards.kube.ports import Object
 from guards.kube.rate_limit import READ_RATE, WATCH_RATE, RateLimiter
 from guards.shared.values import Boot
@@ -56,15 +57,8 @@ class AccessReviewer:
             attributes["subresource"] = subresource
 
         kind = "SubjectAccessReview" if self.service_account else "SelfSubjectAccessReview"
-        body = {
-            "apiVersion": _REVIEW_API_VERSION,
-            "kind": kind,
-            "spec": self._subject() | {"resourceAttributes": attributes},
-        }
-        # A review is a POST, but it stores nothing, so it can be retried like a read.
-        response = self.sender.read(f"/apis/{_REVIEW_API_VERSION}/{kind.lower()}s", action, body=body)
-
-        status = answers.parse_document(response, action, _REVIEW_API_VERSION, kind).get("status") or {}
+        spec = self._subject() | {"resourceAttributes": attributes}
+        status = _review(self.sender, _REVIEW_API_VERSION, kind, action, spec=spec)
         is_allowed = status.get("allowed")
         if not isinstance(is_allowed, bool):
             raise Unreachable(f"{action}: the review has no verdict")
@@ -77,6 +71,13 @@ class AccessReviewer:
         namespace = self.service_account.partition(":")[0]
         groups = ["system:serviceaccounts", "system:authenticated", f"system:serviceaccounts:{namespace}"]
         return {"user": f"system:serviceaccount:{self.service_account}", "groups": groups}
+
+
+def _review(sender: RequestSender, version: str, kind: str, action: str, **fields: Object) -> Object:
+    """Send a review, and return its status. It is a POST, but it stores nothing, so it can be retried like a read."""
+    body = {"apiVersion": version, "kind": kind, **fields}
+    response = sender.read(f"/apis/{version}/{kind.lower()}s", action, body=body)
+    return answers.parse_document(response, action, version, kind).get("status") or {}
 
 
 class Client:
@@ -151,6 +152,21 @@ class Client:
     def reviewer_for(self, account: str) -> AccessReviewer:
         """Return a client for access reviews of a ServiceAccount, given as `namespace:name`."""
         return AccessReviewer(self._calls, account)
+
+    def list_own_rules(self, namespace: str) -> Iterable[Object]:
+        """Return the RBAC rules that apply to the caller in a namespace.
+
+        There are none if an authorizer cannot list its rules, as a webhook cannot: it may deny what the others allow.
+        """
+        action = f"list my rights in {namespace}"
+        spec = {"namespace": namespace}
+        status = _review(self._calls, _REVIEW_API_VERSION, "SelfSubjectRulesReview", action, spec=spec)
+        return get_list(status, "resourceRules") if status.get("incomplete") is False else ()
+
+    def user_name(self) -> str:
+        """Return the user for whom the API server takes the caller."""
+        status = _review(self._calls, "authentication.k8s.io/v1", "SelfSubjectReview", "who am I")
+        return get_str(status, "userInfo", "username")
 
     def watch(self, kinds: Iterable[Kind], namespace: str, labels: str) -> None:
         # The rate limit is meant for reads that watch events trigger, so the reads so far do not count.

@@ -12,6 +12,9 @@ from guards.kube.api.calls import RequestSender
 from guards.kube.errors import NotFound, NotServed, UnknownApi
 from guards.shared.releases import find_api
 
+_ALWAYS_AT_V1 = frozenset({"apps", "networking.k8s.io", "rbac.authorization.k8s.io", "scheduling.k8s.io"})
+"""Groups that every Kubernetes release serves at v1. They need no discovery."""
+
 
 class Discovery:
     """A cache in front of the API server's discovery endpoints under `/apis`."""
@@ -23,6 +26,8 @@ class Discovery:
 
     def served_version(self, kind: Kind) -> str:
         """Return the first of `kind.versions` that the server serves. Raises NotServed or UnknownApi."""
+        if kind.group in _ALWAYS_AT_V1 and kind.versions == ("v1",):
+            return "v1"
         served = self._versions_by_group.get(kind.group, ())
         if not any(version in served for version in kind.versions):  # an upgrade may have added one
             served = self._fetch_versions(kind.group, kind.name)

@@ -35,7 +35,7 @@ from tests.system.cluster.support.private_api import issuing_tokens, private_api
 from workflows.cli import app
 from workflows.connect.accounts import READER_ACCOUNT, required_accounts
 from workflows.connect.objects import ACCESS_LABEL
-from workflows.doctor.access import review_access
+from workflows.doctor.access import review_cluster
 from workflows.manifests.node_test import program
 from workflows.site import load
 
@@ -99,7 +99,9 @@ class Lab:
         return kubectl(self.workload, "get", kinds, "-A", "-l", ACCESS_LABEL, "-o", "name").split()
 
     def faults(self) -> list[str]:
-        (access,) = review_access(self.client, load(self.site))
+        site = load(self.site)
+        workload = WorkloadCluster("default", "homelab", make_secret_reader(self.client, "argo"))
+        access = review_cluster(site, site.clusters[0], workload)
         return [fault for each in access.account_reviews if (fault := each.unusable_reason or each.read_error)]
 
     def rights(self, secret: str, namespace: str) -> set[tuple[str, ...]]:
