@@ -1,9 +1,10 @@
 """The exported manifests as Hera objects."""
 
 import os
-from typing import TYPE_CHECKING, Literal, cast, overload
+from dataclasses import fields
+from typing import TYPE_CHECKING, Literal, overload
 
-from hera.workflows import CronWorkflow, Workflow, WorkflowsService, WorkflowTemplate, models
+from hera.workflows import CronWorkflow, Workflow, WorkflowTemplate, models
 
 from guards.library.arguments import RunParameters, Unchecked
 from guards.shared.messages.text import did_you_mean, short_repr
@@ -94,9 +95,10 @@ def hera_workflow(
 def _to_hera_object[W: Workflow](hera_class: type[W], manifest: Manifest) -> W:
     """Return an ordinary Hera object that has the manifest's content and none of `global_config`'s defaults."""
     # Hera's classes fill unset fields from the user's `global_config`, which would change the manifest. The module
-    # `isolated` has classes of the same names that do not. Parse with one of those, then switch to Hera's class.
-    isolated_class = getattr(isolated, hera_class.__name__)
-    loaded: Workflow = isolated_class.from_dict(manifest)
-    loaded.__class__ = hera_class
-    loaded.workflows_service = WorkflowsService()
-    return cast(W, loaded)
+    # `isolated` has classes of the same names that do not. Parse with one of those, and take over every field.
+    loaded = getattr(isolated, hera_class.__name__).from_dict(manifest)
+    values = {field.name: getattr(loaded, field.name) for field in fields(loaded) if field.name != "workflows_service"}
+    result = hera_class(**values)
+    for name, value in values.items():
+        setattr(result, name, value)
+    return result

@@ -105,15 +105,14 @@ def _user_environment(module: ModuleType, image: str) -> Iterator[None]:
 @contextmanager
 def _fresh_hera_config(image: str) -> Iterator[None]:
     """Give a hook file a fresh Hera `global_config` while it is imported, and restore the caller's afterwards."""
-    saved_config = vars(global_config)
-    default_config = type(global_config)()
-    # Hera's modules have imported the object itself, so only its content can be replaced.
-    global_config.__dict__ = vars(default_config)
+    saved_config = dict(vars(global_config))
+    global_config.reset()  # Hera's modules have imported the object itself, so only its content can be replaced
     global_config.image = image
     try:
         yield
     finally:
-        global_config.__dict__ = saved_config
+        global_config.reset()
+        vars(global_config).update(saved_config)
 
 
 @contextmanager

@@ -1,17 +1,12 @@
-"""Submit and wait for runs through Argo Server, using Hera's WorkflowsService.
+"""Submit and wait for runs through Argo Server's REST API, with the settings of a Hera `WorkflowsService`.
 
-Hera only builds the requests. This module sends them, because Hera sets no timeout and follows redirects, which could
-create a Workflow twice. It also parses the responses, because Hera rejects any that do not match its models, even after
-creating a Workflow.
+The service supplies the address, the credentials, the TLS settings and the HTTP session. Its own methods are not used:
+they set no timeout, and follow redirects, which could create a Workflow twice. They also reject any response that does
+not match Hera's models, even after creating a Workflow.
 
-`ArgoServer._call` takes each request through three steps:
-
-1. `_capture_request` calls Hera with a fake HTTP session, which raises the finished request as an exception.
-2. `_send` sends that request once, on the real session.
-3. The response becomes a plain object or a KubeError, so that callers can treat Argo Server like the Kubernetes API.
+A response becomes a plain object or a KubeError, so that callers can treat Argo Server like the Kubernetes API.
 """
 
-import copy
 import queue
 import re
 import ssl
@@ -21,7 +16,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NoReturn
+from typing import Any
 from urllib.parse import quote, urlsplit
 
 from hera.workflows import WorkflowsService, models
@@ -89,7 +84,7 @@ class _Address:
 
 
 class ArgoServer:
-    """An `ArgoBackend` that calls Argo Server through Hera's `WorkflowsService`.
+    """An `ArgoBackend` that calls the Argo Server of a Hera `WorkflowsService`.
 
     `owned` is true if the service was built from the environment variables, and false if the user supplied it.
     `close` closes the HTTP session only of an owned service.
@@ -113,17 +108,17 @@ class ArgoServer:
         self.now: Callable[[], datetime] = ServerClock().now
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
-        read = WorkflowsService.get_workflow if kind is WORKFLOW else WorkflowsService.get_workflow_template
-        action = f"get {kind.resource} {namespace}/{name}"
-        return self._call(action, kind, name, lambda service: read(service, quote(name, safe=""), namespace))
+        collection = "workflows" if kind is WORKFLOW else "workflow-templates"
+        path = f"{collection}/{quote(namespace, safe='')}/{quote(name, safe='')}"
+        return self._call(f"get {kind.resource} {namespace}/{name}", kind, path, name=name)
 
     def create(self, kind: Kind, namespace: str, body: Object, *, dry_run: bool = False) -> Object:
-        request = _CreateRequest(workflow=models.Workflow.model_validate(body), server_dry_run=dry_run or None)
-        action = f"create {kind.resource} in {namespace}"
+        workflow = models.Workflow.model_validate(body)
+        request = models.WorkflowCreateRequest(workflow=workflow, server_dry_run=dry_run or None)
+        text = request.model_dump_json(by_alias=True, exclude_none=True, exclude_defaults=True)
+        path = f"workflows/{quote(namespace, safe='')}"
         try:
-            return self._call(
-                action, kind, name="", hera_call=lambda service: service.create_workflow(request, namespace)
-            )
+            return self._call(f"create {kind.resource} in {namespace}", kind, path, body=text.encode())
         except Unreachable as error:
             raise Unreachable(f"{error}; the Workflow may have been created") from None
 
@@ -134,15 +129,14 @@ class ArgoServer:
         if self._owns_session:
             self._service.session.close()
 
-    def _call(self, action: str, kind: Kind, name: str, hera_call: Callable[[WorkflowsService], object]) -> Object:
-        """Send the request that `hera_call` makes on Hera's service, and return the object in the response.
+    def _call(self, action: str, kind: Kind, path: str, *, name: str = "", body: bytes | None = None) -> Object:
+        """Send a GET, or a POST of `body`, and return the object in the response.
 
         A failure raises the KubeError that the Kubernetes client would raise. `action` describes the request for
         the error message, and `name` is the name of the requested object, if it has one yet.
         """
         action = f"{action} on Argo Server {self.connection.server_url}"
-        request = _capture_request(self._service, self.connection.server_url, hera_call)
-        response = self._send(action, request)
+        response = self._send(action, path, body)
         document: Object = {}
         with suppress(ValueError, TypeError):  # the body may not be JSON, or not a mapping
             document = {**response.json()}
@@ -155,7 +149,7 @@ class ArgoServer:
         is_missing = bool(name) and document.get("code") == _GRPC_NOT_FOUND and name in message
         raise _error_for_status(action, status, message, reports_missing_object=is_missing)
 
-    def _send(self, action: str, request: dict[str, Any]) -> Any:
+    def _send(self, action: str, path: str, body: bytes | None) -> Any:
         """Send one HTTP request, with a limit on its total time.
 
         It runs in a thread because the `requests` library applies its timeout to each read, and not to the whole
@@ -165,8 +159,17 @@ class ArgoServer:
 
         def send() -> None:
             try:
-                session = self._service.session
-                outcomes.put(session.request(**request, timeout=REQUEST_TIMEOUT_SECONDS, allow_redirects=False))
+                response = self._service.session.request(
+                    "POST" if body else "GET",
+                    f"{self.connection.server_url}/api/v1/{path}",
+                    headers={"Authorization": self._service.token, "Content-Type": "application/json"},
+                    data=body,
+                    verify=self._service.verify_ssl,
+                    cert=self._service.client_certs,
+                    timeout=REQUEST_TIMEOUT_SECONDS,
+                    allow_redirects=False,
+                )
+                outcomes.put(response)
             except Exception as error:
                 outcomes.put(error)
 
@@ -219,34 +222,3 @@ def _error_for_status(action: str, status: int, message: str, *, reports_missing
     if status >= 500 or status == 429:
         return Unreachable(failure)
     return Unreachable(f"{failure}, which is not a response of Argo's API. {_CHECK_ADDRESS_HINT}")
-
-
-class _CreateRequest(models.WorkflowCreateRequest):
-    def json(self, **options: Any) -> str:
-        """Serialize to JSON. Overridden because Hera calls this method, for which pydantic warns of deprecation."""
-        return self.model_dump_json(**options)
-
-
-class _RequestCaptured(Exception):
-    """Carries the arguments of the HTTP request that Hera has built, and keeps Hera from sending it."""
-
-
-class _CapturingSession:
-    """A stand-in for Hera's HTTP session that captures a request instead of sending it."""
-
-    def request(self, method: str, **options: object) -> NoReturn:
-        raise _RequestCaptured({"method": method, **options})
-
-
-def _capture_request(
-    service: WorkflowsService, url: str, hera_call: Callable[[WorkflowsService], object]
-) -> dict[str, Any]:
-    """Return the request that a call of Hera's service would send, as keyword arguments for `requests`."""
-    capturing_service: Any = copy.copy(service)
-    capturing_service.host = f"{url}/"  # without the slash, Hera drops the base path
-    capturing_service.session = _CapturingSession()
-    try:
-        hera_call(capturing_service)
-    except _RequestCaptured as captured:
-        return dict(captured.args[0])
-    raise AssertionError("Hera made no request")

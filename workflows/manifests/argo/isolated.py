@@ -9,9 +9,13 @@ from collections.abc import Callable
 from contextvars import Context
 from dataclasses import dataclass
 from functools import wraps
+from typing import cast
 
 from hera import workflows as hera
 from hera.workflows import models
+from hera.workflows.protocol import Templatable
+
+from workflows.manifests.metadata import Manifest
 
 
 def isolate_hera_context[**P, T](build: Callable[P, T]) -> Callable[P, T]:
@@ -52,13 +56,15 @@ class Steps(hera.Steps):
     It cannot be set through Hera's `annotations`, which go on the pod instead of the template.
     """
 
-    def _build_template(self) -> models.Template:
-        template = super()._build_template()
-        template.annotations = display_name_annotation(self.title) if self.title else None
-        return template
-
 
 class Suspend(hera.Suspend): ...
+
+
+class _Offline(hera.WorkflowsService):
+    """The client of a Workflow that is never submitted. Hera's fetches the user's token, which may run a program."""
+
+    def __init__(self) -> None:
+        self.host, self.token = "", None
 
 
 class Workflow(hera.Workflow):
@@ -67,13 +73,32 @@ class Workflow(hera.Workflow):
     def __post_init__(self) -> None:
         account = self.service_account_name
         self.api_version = "argoproj.io/v1alpha1"
-        # A placeholder: constructing a service calls `global_config.token`, which may run a program.
-        self.workflows_service = object.__new__(hera.WorkflowsService)
+        self.workflows_service = _Offline()
         super().__post_init__()  # type: ignore[no-untyped-call]
         self.service_account_name = account
 
 
-class WorkflowTemplate(Workflow, hera.WorkflowTemplate): ...
+class WorkflowTemplate(Workflow, hera.WorkflowTemplate):
+    def build(self) -> models.WorkflowTemplate:
+        built = super().build()
+        assert isinstance(built, models.WorkflowTemplate)
+        for source, template in zip(self.templates, built.spec.templates or (), strict=True):
+            if isinstance(source, Steps) and source.title:
+                template.annotations = display_name_annotation(source.title)
+        return built
 
 
 class CronWorkflow(Workflow, hera.CronWorkflow): ...
+
+
+@isolate_hera_context
+def build_template(template: Templatable | models.Template) -> Manifest:
+    """Return the manifest of one template. Hera builds only whole Workflows, so it is put into one.
+
+    It is a step's `inline` template there, to which Hera applies none of the caller's pre-build hooks.
+    """
+    with Workflow(name="outer") as workflow, Steps(name="outer"):
+        Step(name="inner", inline=template)
+    built = workflow.build().model_dump(mode="json", by_alias=True, exclude_none=True)
+    [[step]] = built["spec"]["templates"][0]["steps"]
+    return cast(Manifest, step["inline"])

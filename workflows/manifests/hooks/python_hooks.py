@@ -18,10 +18,20 @@ from pathlib import Path
 from typing import Annotated, Any, get_args, get_origin
 
 from hera.shared import global_config
-from hera.workflows import Artifact, InlineScriptConstructor, Parameter, RunnerScriptConstructor, Script, models
-from hera.workflows.io._io_mixins import InputMixin, OutputMixin
+from hera.workflows import (
+    Artifact,
+    InlineScriptConstructor,
+    Input,
+    Output,
+    Parameter,
+    RunnerScriptConstructor,
+    Script,
+    Volume,
+    models,
+)
+from hera.workflows.protocol import Templatable
 
-from workflows.manifests.argo.isolated import isolate_hera_context
+from workflows.manifests.argo.isolated import Workflow, build_template, isolate_hera_context
 from workflows.manifests.hooks.imports import require_importable
 from workflows.manifests.hooks.program import build_hook_program, resolve_annotation
 from workflows.manifests.metadata import Manifest
@@ -100,16 +110,14 @@ def _as_inline_script(definition: Script, function: Callable[..., Any], hook: Ho
 
 
 def _unwrap_script(definition: object) -> object:
-    """Return the Hera Script object behind a function that is decorated with `@script`.
-
-    Hera does not expose that object, so it is taken from the function's closure.
-    """
+    """Return the Hera Script behind a function that is decorated with `@script`. Anything else is returned as it is."""
     if not (inspect.isfunction(definition) and hasattr(definition, "wrapped_function")):
         return definition
-    for cell in definition.__closure__ or ():
-        if isinstance(cell.cell_contents, Script):
-            return cell.cell_contents
-    raise UserCodeError("it has a decorator besides @script, which would not be exported", "remove that decorator")
+    if getattr(definition, "__wrapped__", None) is not definition.wrapped_function:
+        raise UserCodeError("it has a decorator besides @script, which would not be exported", "remove that decorator")
+    with Workflow(name="hook") as workflow:
+        definition()  # here the call only adds the Script to the Workflow
+    return workflow.templates[0]
 
 
 def _require_plain_signature(function: Callable[..., Any]) -> None:
@@ -125,7 +133,7 @@ def _require_plain_signature(function: Callable[..., Any]) -> None:
 
 def _describe_runner_feature(name: str, annotation: object) -> str | None:
     """Return why the annotation of a parameter, or of `return`, needs Hera's runner. None if it does not."""
-    if inspect.isclass(annotation) and issubclass(annotation, InputMixin | OutputMixin):
+    if inspect.isclass(annotation) and issubclass(annotation, Input | Output):
         return "is a Hera Input or Output"
     if get_origin(annotation) is not Annotated:
         return None
@@ -150,8 +158,9 @@ def _has_default_image(script: Script) -> bool:
     Hera fills in the default, so `script.image` alone cannot show this. The decorator's source code is therefore
     searched for `image=` too.
     """
-    builtin_default = type(global_config)().image  # a fresh config, without the calling program's changes
-    return script.image in (global_config.image, builtin_default) and not _decorator_sets_image(script)
+    builtin_config = copy(global_config)
+    builtin_config.reset()
+    return script.image in (global_config.image, builtin_config.image) and not _decorator_sets_image(script)
 
 
 def _decorator_sets_image(script: Script) -> bool:
@@ -162,23 +171,16 @@ def _decorator_sets_image(script: Script) -> bool:
     return "image=" in decorators
 
 
-def _is_hera_template(definition: object) -> bool:
-    if inspect.isclass(definition):
-        return False
-    # Hera has no public method that builds a single template.
-    return isinstance(definition, models.Template) or hasattr(definition, "_build_template")
-
-
-def _build_manifest(definition: Any) -> Manifest:
+def _build_manifest(definition: object) -> Manifest:
     """Return the manifest of a Hera template. Raise `UserCodeError` if the object cannot be a hook."""
-    if not _is_hera_template(definition):
+    if inspect.isclass(definition) or not isinstance(definition, models.Template | Templatable):
         advice = "decorate a function with @script(), or name an object such as hera.workflows.Container"
         raise UserCodeError(f"it is of type {type(definition).__name__}, not a Hera template", advice)
-    if hasattr(definition, "_build_persistent_volume_claims") and definition._build_persistent_volume_claims():
+    volumes = getattr(definition, "volumes", None)  # one volume, or a list
+    if any(isinstance(volume, Volume) for volume in (volumes if isinstance(volumes, list) else [volumes])):
         advice = "create the claim yourself and use ExistingVolume, or use EphemeralVolume"
         raise UserCodeError("its Volume would create a PersistentVolumeClaim for every run", advice)
     try:
-        template = definition if isinstance(definition, models.Template) else definition._build_template()
-        return template.model_dump(mode="json", by_alias=True, exclude_none=True)
+        return build_template(definition)
     except Exception as error:
         raise UserCodeError(f"Hera cannot build it ({type(error).__name__}: {error})", "fix the template") from error

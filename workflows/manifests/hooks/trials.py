@@ -39,7 +39,7 @@ from workflows.manifests.argo.expressions import (
     name_value_pairs,
     required_inputs,
 )
-from workflows.manifests.argo.isolated import isolate_hera_context
+from workflows.manifests.argo.isolated import build_template, isolate_hera_context
 from workflows.manifests.argo.key_order import move_name_keys_first
 from workflows.manifests.argo.pinning import pin_step_defaults
 from workflows.manifests.argo.steps import (
@@ -125,7 +125,7 @@ def _build_root_template(*, has_tasks: bool) -> Manifest:
 @isolate_hera_context
 def _sidecar_trial(site: Site, talosctl_image: str, account: str) -> Manifest:
     """Return the template of a pod that has the talosctl sidecar, and whose own script does nothing."""
-    step = _to_manifest(build_guards_script(site, VERDICT_TEMPLATE, []))  # only for its container and volumes
+    step = build_template(build_guards_script(site, VERDICT_TEMPLATE, []))  # only for its container and volumes
     step["script"] |= {"command": ["python"], "source": "pass"}
     pod_fields = {"serviceAccountName": account, "automountServiceAccountToken": True, "daemon": False}
     template = {"script": step["script"], "volumes": step["volumes"]}
@@ -143,11 +143,7 @@ def _build_verdict_template(site: Site, trials: list[Trial], drill: bool) -> Man
     script = build_guards_script(
         site, VERDICT_TEMPLATE, parameters, outputs=[rows], retry_strategy=STEP_RETRY_STRATEGY, **progress
     )
-    return _to_manifest(script)
-
-
-def _to_manifest(step: object) -> Manifest:
-    return step._build_template().model_dump(mode="json", by_alias=True, exclude_none=True)  # type: ignore[attr-defined,no-any-return]
+    return build_template(script)
 
 
 def _build_hook_trials(site: Site, hook_templates: dict[str, Manifest], drill: bool) -> Iterator[_HookTrial]:
