@@ -84,6 +84,8 @@ def _hook_grants(site: Site, cluster: Cluster) -> dict[str, list[AccessRule]]:
     grants_by_secret = {}
     for phase in Phase:
         active_hook_names = select_hook_names(hooks, phase, hooks.keys())
+        if not active_hook_names:
+            continue
         for hook in site.hooks_in(phase):
             if hook.name not in active_hook_names:
                 continue

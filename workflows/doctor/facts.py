@@ -6,12 +6,13 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
-from guards.kube.access import CLUSTER, Kind
+from guards.kube.access import CLUSTER, MACHINE, Kind
 from guards.kube.capi.control_planes.adapter import Adapter
 from guards.kube.capi.control_planes.identity import Identity, find_control_plane
 from guards.kube.errors import KubeError, NotFound
-from guards.kube.fields import get_dict, get_str
+from guards.kube.fields import get_dict, get_label, get_str
 from guards.kube.ports import Object
+from guards.shared.naming import CLUSTER_LABEL
 from guards.storage.local_volumes import LocalVolume
 from guards.storage.volumes import NODE
 from workflows.connect.volumes import VolumeSurvey
@@ -119,6 +120,19 @@ class DoctorFacts:
 
     def list_objects(self, kind: Kind, namespace: str) -> list[Object]:
         return _unwrap(self.listed_objects[kind, namespace])
+
+    def machines_of(self, cluster: Cluster) -> list[Object]:
+        _unwrap(self.listed_objects[MACHINE, cluster.namespace])  # a list that failed is not an empty one
+        return self._machines_by_cluster.get((cluster.namespace, cluster.name), [])
+
+    @cached_property
+    def _machines_by_cluster(self) -> dict[tuple[str, str | None], list[Object]]:
+        by_cluster: dict[tuple[str, str | None], list[Object]] = {}
+        for (kind, namespace), listed in self.listed_objects.items():
+            if kind == MACHINE and not isinstance(listed, KubeError):
+                for machine in listed:
+                    by_cluster.setdefault((namespace, get_label(machine, CLUSTER_LABEL)), []).append(machine)
+        return by_cluster
 
     @cached_property
     def config_maps(self) -> dict[str, Object]:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.judge.successor import BLANK_POOL
-from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
+from guards.kube.access import ANY_LABELS, CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -111,7 +111,7 @@ def discover_clusters(client: Client, controllers: list[Object], site: Site | No
 
 
 class _ClusterReader:
-    """Reads the objects of Clusters. It lists each kind only once, however many Clusters there are."""
+    """Reads the objects of Clusters. Its client is a batching one, which lists each kind only once."""
 
     def __init__(self, client: Client, controllers: list[Object], site: Site | None) -> None:
         self._client = client
@@ -121,12 +121,6 @@ class _ClusterReader:
         configured = site.clusters if site else ()
         self._exemptions = {(cluster.namespace, cluster.name): cluster.exempt for cluster in configured}
         self._watched = {(each.namespace, each.name) for each in configured if site and not site.enforces(each)}
-        self._objects_by_kind: dict[Kind, list[Object]] = {}
-
-    def list_all(self, kind: Kind) -> list[Object]:
-        if kind not in self._objects_by_kind:
-            self._objects_by_kind[kind] = self._client.list(kind, ALL_NAMESPACES, "", dict)
-        return self._objects_by_kind[kind]
 
     def read(self, live_cluster: Object) -> Cluster:
         """Return the Cluster's entry for the config file. Raises KubeError."""
@@ -197,19 +191,14 @@ class _ClusterReader:
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:
         """Return the objects of this kind that belong to the Cluster."""
-        members = []
-        for member in self.list_all(kind):
-            has_label = get_label(member, CLUSTER_LABEL) == cluster_name
-            if has_label and get_str(member, "metadata", "namespace") == namespace:
-                members.append(member)
-        return members
+        return self._client.list(kind, namespace, f"{CLUSTER_LABEL}={cluster_name}", dict)
 
     def _find_control_plane(self, live_cluster: Object) -> tuple[Identity | None, Object]:
         reference = parse_reference(live_cluster, "spec", "controlPlaneRef")
         namespace = get_str(live_cluster, "metadata", "namespace")
 
         def list_in_namespace(kind: Kind) -> list[Object]:
-            return [item for item in self.list_all(kind) if get_str(item, "metadata", "namespace") == namespace]
+            return self._client.list(kind, namespace, ANY_LABELS, dict)
 
         return find_control_plane(reference.kind, reference.name, list_in_namespace)
 

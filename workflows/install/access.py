@@ -8,10 +8,12 @@ are then postponed, and do not fail the installation. The config file keeps its 
 yet. Without them, a run could erase a volume that it cannot see.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from guards.checks.outcome import MAX_PARALLEL_CHECKS
 from guards.exits import Exit
 from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
@@ -81,20 +83,13 @@ def connect_steps(
     """Return the steps that connect the enforced clusters, with their warnings and the notes on their storage."""
     # A Python program can export hooks that the config file does not list.
     may_lack_hooks = was_exported_by_a_program(root)
-    reader = batching(client, [(cluster.namespace, cluster.name) for cluster in site.enforced])
+    requests = [
+        ConnectRequest(site, site.argo.namespace, cluster.namespace, cluster.name, cluster, may_lack_hooks)
+        for cluster in site.enforced
+    ]
     steps, notes = [], []
-    for cluster in site.enforced:
-        request = ConnectRequest(
-            site,
-            runs_namespace=site.argo.namespace,
-            cluster_namespace=cluster.namespace,
-            cluster_name=cluster.name,
-            cluster_config=cluster,
-            may_lack_hooks=may_lack_hooks,
-        )
-        preview, storage_notes = _preview_request(reader, request, route)
-
-        name = f"{cluster.namespace}/{cluster.name}"
+    for request, (preview, storage_notes) in zip(requests, _preview_requests(client, requests, route), strict=True):
+        name = f"{request.cluster_namespace}/{request.cluster_name}"
         change = _AccessChange(client, request, route, shown_warnings=preview.warnings)
         title = f"Give runs their own ServiceAccounts in cluster {name}"
         steps.append(InstallStep(title, change.run, _describe_changes(request, preview)))
@@ -129,24 +124,34 @@ def disconnect_step(
     )
     details = [f"delete its kubeconfigs in namespace {request.runs_namespace}"]
     if not store_only:
-        preview, _ = _preview_request(client, request, route)
+        [(preview, _)] = _preview_requests(client, [request], route)
         deletions = objects.plan_deletions((), preview.live_objects)  # no object is desired any more
         details += [f"workload cluster: {deletion}" for deletion in deletions]
     change = _AccessChange(client, request, route, store_only=store_only)
     return InstallStep(f"Remove the access to cluster {cluster.namespace}/{cluster.name}", change.run, tuple(details))
 
 
-def _preview_request(client: Client, request: ConnectRequest, route: WorkloadRoute) -> tuple[ConnectPreview, list[str]]:
-    """Return what `connect` would change, and its notes on the cluster's storage."""
-    connector = request.connector(client, confirm=_reject_warnings, report=print_message)  # a preview uses neither
-    workload = connector.workload_cluster
-    try:
-        with workload.open_client(route.kubeconfig, route.context) as workload_client:
-            preview = connector.preview_changes(workload_client, request.accounts, store_only=False)
-            return preview, request.storage_notes(workload_client)
-    except (CommandError, KubeError) as error:
-        print_message(f"Nothing was changed. To leave cluster {workload} to `capi-rollout connect`, pass --no-connect.")
-        raise CommandError(error.exit, str(error)) from error
+def _preview_requests(
+    client: Client, requests: Sequence[ConnectRequest], route: WorkloadRoute
+) -> Iterator[tuple[ConnectPreview, list[str]]]:
+    """Yield what `connect` would change in each cluster, and its notes on that cluster's storage."""
+    reader = batching(client, [(request.cluster_namespace, request.cluster_name) for request in requests])
+
+    def preview(request: ConnectRequest) -> tuple[ConnectPreview, list[str]]:
+        connector = request.connector(reader, confirm=_reject_warnings, report=print_message)  # it calls neither
+        with connector.workload_cluster.open_client(route.kubeconfig, route.context) as workload_client:
+            changes = connector.preview_changes(workload_client, request.accounts, store_only=False)
+            return changes, request.storage_notes(workload_client)
+
+    with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
+        previews = threads.map(preview, requests)
+        for request in requests:
+            try:
+                yield next(previews)
+            except (CommandError, KubeError) as error:
+                cluster = f"cluster {request.cluster_namespace}/{request.cluster_name}"
+                print_message(f"Nothing was changed. To leave {cluster} to `capi-rollout connect`, pass --no-connect.")
+                raise CommandError(error.exit, str(error)) from error
 
 
 def _reject_warnings(warnings: list[str]) -> None:

@@ -5,14 +5,17 @@ A response is never refreshed. Use a batching client for one pass over the clust
 
 import builtins
 import re
+import threading
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from copy import copy
 from functools import cache
 from typing import Any, cast
 
 from guards.kube.access import ANY_LABELS, SECRET, WORKFLOW, Kind
 from guards.kube.api.objects import api_version, qualified_name
-from guards.kube.errors import KubeError, NotFound
+from guards.kube.errors import KubeError, NotFound, NotServed
 from guards.kube.ports import ManagementCluster, Object
 from guards.shared.naming import CLUSTER_LABEL, KEY_PREFIX
 
@@ -26,7 +29,7 @@ _Groups = dict[tuple[str, str | None], list[Object]]
 
 
 def batching[ClientT: ManagementCluster](client: ClientT, clusters: Collection[tuple[str, str]] = ()) -> ClientT:
-    """Return a client that answers as `client` does, with fewer requests. It is not thread-safe.
+    """Return a client that answers as `client` does, with fewer requests. Threads take turns in reading.
 
     `clusters` holds the (namespace, name) pairs of the clusters that share lists.
     """
@@ -40,6 +43,8 @@ class _BatchingClient:
         self._has_several_clusters = len(clusters) > 1
         self._has_several_namespaces = len({namespace for namespace, _ in clusters}) > 1
 
+        self._lock = threading.RLock()
+        self._not_served: dict[Kind, NotServed] = {}
         self.allowed = cache(client.allowed)
         self.discovered = cache(client.discovered)
         self._list_as_asked = cache(lambda kind, namespace, labels: client.list(kind, namespace, labels, dict))
@@ -55,9 +60,22 @@ class _BatchingClient:
 
     def get(self, kind: Kind, namespace: str, name: str) -> Object:
         key = (kind, namespace, name)
-        if key not in self._objects:
-            self._objects[key] = self._get_uncached(kind, namespace, name)
-        return self._objects[key]
+        with self._reading(kind):
+            if key not in self._objects:
+                self._objects[key] = self._get_uncached(kind, namespace, name)
+            return self._objects[key]
+
+    @contextmanager
+    def _reading(self, kind: Kind) -> Iterator[None]:
+        """Wait for this thread's turn. That a kind is not served is an answer too, and is not asked again."""
+        with self._lock:
+            if kind in self._not_served:
+                raise copy(self._not_served[kind])
+            try:
+                yield
+            except NotServed as error:
+                self._not_served[kind] = error
+                raise
 
     def _get_uncached(self, kind: Kind, namespace: str, name: str) -> Object:
         self._get_counts[kind, namespace] += 1
@@ -91,6 +109,10 @@ class _BatchingClient:
 
     def list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         """List objects, from a response that all clusters share if the selector allows that."""
+        with self._reading(kind):
+            return self._list(kind, namespace, labels, read)
+
+    def _list[T](self, kind: Kind, namespace: str, labels: str, read: Callable[[Object], T]) -> builtins.list[T]:
         # Only equalities are evaluated locally.
         if namespace == _ALL_NAMESPACES or not all(map(_EQUALITY.fullmatch, filter(None, labels.split(",")))):
             return [read(manifest) for manifest in self._list_as_asked(kind, namespace, labels)]

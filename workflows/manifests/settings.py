@@ -40,7 +40,11 @@ def varies_by_cluster(site: Site, spec: ParameterSpec) -> bool:
 
     If so, the WorkflowTemplate leaves the parameter empty and the steps look up the cluster's value at run time.
     """
-    return any(spec.name in site.asked_parameters(cluster) for cluster in site.clusters)
+    return spec.name in _varying_parameter_names(site)
+
+
+def _varying_parameter_names(site: Site) -> set[str]:
+    return {name for cluster in site.clusters for name in site.asked_parameters(cluster)}
 
 
 def format_site_values(site: Site) -> str:
@@ -48,7 +52,10 @@ def format_site_values(site: Site) -> str:
 
     The steps use these values for the parameters that a run leaves unset. The text is empty if there are none.
     """
-    values = values_by_cluster(site)
+    return _format_values(site, values_by_cluster(site))
+
+
+def _format_values(site: Site, values: dict[str, dict[str, str]]) -> str:
     if not any(values.values()):
         return ""
 
@@ -62,8 +69,9 @@ def format_site_values(site: Site) -> str:
 def _site_wide_values(site: Site) -> dict[str, str]:
     """Return the run parameter values that apply unless a cluster has its own."""
     defaults: dict[str, str] = {}
+    varying_names = _varying_parameter_names(site)
     for spec in USER_PARAMETER_SPECS:
-        if varies_by_cluster(site, spec):  # the WorkflowTemplate has no default for such a parameter
+        if spec.name in varying_names:  # the WorkflowTemplate has no default for such a parameter
             defaults[spec.name] = parameter_default(site, spec) or ""
 
     for name, value in derive_site_parameters(site).items():
@@ -86,9 +94,8 @@ def needs_config_maps(site: Site) -> bool:
     if len(site.notify_secrets) > MAX_MOUNTED_SECRETS:
         return True
     # The size as JSON counts too, so that an existing site keeps its ConfigMaps.
-    if len(json.dumps(values_by_cluster(site))) > _MAX_INLINE_BYTES:
-        return True
-    return json_size(format_site_values(site)) > _MAX_INLINE_BYTES
+    values = values_by_cluster(site)
+    return len(json.dumps(values)) > _MAX_INLINE_BYTES or json_size(_format_values(site, values)) > _MAX_INLINE_BYTES
 
 
 def config_maps(site: Site) -> list[Manifest]:

@@ -70,5 +70,7 @@ class Source(Faulty):
         if request.method != "POST":
             return super()._answer(request)
         review = json.loads(request.body)
+        if review["kind"] == "SelfSubjectRulesReview":
+            return reply(201, review | {"status": {"incomplete": True}})
         asked = review["spec"]["resourceAttributes"]
         return reply(201, review | {"status": {"allowed": (asked["verb"], asked["resource"]) in self.may}})

@@ -100,19 +100,30 @@ class Api(Source):
         found = {name: each["data"] for (_, _, space, name), each in self.objects.items() if space == "argo"}
         return {name: {key: base64.b64decode(value) for key, value in data.items()} for name, data in found.items()}
 
-    def allows(self, account: str, asked: Object) -> bool:
-        resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
-        roles = self.all("Role", "ClusterRole")
+    def rules(self, account: str, namespace: str) -> list[Object]:
+        roles, rules = self.all("Role", "ClusterRole"), []
         for binding in self.all("RoleBinding", "ClusterRoleBinding").values():
             space, role = binding["metadata"].get("namespace"), binding["roleRef"]
-            if space in (None, asked["namespace"]) and any(who["name"] == account for who in binding["subjects"]):
+            if space in (None, namespace) and any(who["name"] == account for who in binding["subjects"]):
                 name = f"Role/{space}/{role['name']}" if role["kind"] == "Role" else f"ClusterRole/{role['name']}"
-                for rule in roles.get(name, {}).get("rules", []):
-                    named = asked.get("name") in rule.get("resourceNames", [asked.get("name")])
-                    what = asked["group"] in rule["apiGroups"] and resource in rule["resources"]
-                    if named and what and asked["verb"] in rule["verbs"]:
-                        return True
+                rules += roles.get(name, {}).get("rules", [])
+        return rules
+
+    def allows(self, account: str, asked: Object) -> bool:
+        resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
+        for rule in self.rules(account, asked["namespace"]):
+            named = asked.get("name") in rule.get("resourceNames", [asked.get("name")])
+            what = asked["group"] in rule["apiGroups"] and resource in rule["resources"]
+            if named and what and asked["verb"] in rule["verbs"]:
+                return True
         return False
+
+    def _review(self, token: str, spec: Object) -> Object:
+        """Return the status of an access review or a rules review."""
+        account = token.removeprefix(ISSUED)
+        if "resourceAttributes" in spec:
+            return {"allowed": token == TOKEN or self.allows(account, spec["resourceAttributes"])}
+        return {"resourceRules": self.rules(account, spec["namespace"]), "incomplete": False}
 
     def _answer(self, request: Request) -> Reply:
         self.seen.append(request)
@@ -131,9 +142,8 @@ class Api(Source):
         body = json.loads(request.body) if request.body else {}
         if code := self.refusals.get((request.method, plural)):
             return _status(code, f"denied: {body}")
-        if plural == "selfsubjectaccessreviews":
-            allowed = token == TOKEN or self.allows(account, body["spec"]["resourceAttributes"])
-            return reply(201, body | {"status": {"allowed": allowed}})
+        if plural in ("selfsubjectaccessreviews", "selfsubjectrulesreviews"):
+            return reply(201, body | {"status": self._review(token, body["spec"])})
         if (group, plural) not in self.kinds:
             return _status(404, "not served")
         if request.method == "GET" and not name:

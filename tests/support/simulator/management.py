@@ -126,6 +126,8 @@ class Management:
             what = (asked["verb"], asked["group"], asked["resource"], asked["namespace"], asked.get("name", ""))
             verdict = self.simulation.allowed(*what)
             return 201, body | {"status": {"allowed": verdict}}
+        if path.endswith("/selfsubjectreviews"):  # this server knows no impersonation
+            return 201, body | {"status": {"userInfo": {"username": "operator"}}}
         if "/secrets/" in path:
             raise NotFound("no such Secret")
         found = OBJECT.fullmatch(urlsplit(path).path.removesuffix("/status"))

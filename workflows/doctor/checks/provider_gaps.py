@@ -12,12 +12,12 @@ never matches. That is a gap.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from guards.kube.access import CLUSTER, MACHINE
+from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.adapter import Adapter, AnnotationGate, DeleteGate
-from guards.kube.fields import get_label, get_str
+from guards.kube.fields import get_str
 from guards.kube.ports import Object
 from guards.parameters import Scope
-from guards.shared.naming import CLUSTER_LABEL, policy_name
+from guards.shared.naming import policy_name
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, DEPLOYMENT, POLICY
 from workflows.doctor.rows import ResultRow, Severity, good, warning_row
@@ -129,11 +129,9 @@ def _add_provider_evidence(
     evidence: GateEvidence, facts: DoctorFacts, cluster: Cluster, adapter: Adapter
 ) -> GateEvidence:
     """Add what the Machines and the provider's Deployments show."""
-    in_namespace = facts.list_objects(MACHINE, cluster.namespace)
-    machines = [machine for machine in in_namespace if get_label(machine, CLUSTER_LABEL) == cluster.name]
     return replace(
         evidence,
-        annotation_keys_by_machine=collect_annotation_keys(machines),
+        annotation_keys_by_machine=collect_annotation_keys(facts.machines_of(cluster)),
         controllers=find_provider_controllers(facts, cluster, adapter),
     )
 
