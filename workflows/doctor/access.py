@@ -7,6 +7,7 @@ right. This module makes the requests, and `checks.credentials` reports the resu
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 from guards.checks.credentials import make_secret_reader
 from guards.checks.outcome import UnusableCredential
@@ -20,9 +21,13 @@ from guards.shared.workload_access import (
     WORKLOAD_READ_SECONDS,
     connected_marker_key,
 )
+from guards.workloads.reader import SessionFactory
 from workflows.connect.accounts import READER_ACCOUNT, Account, required_accounts
 from workflows.connect.proof import review_account
 from workflows.site import Cluster, Site
+
+READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
+"""What a session to a workload cluster can raise."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +60,9 @@ def find_unconnected_clusters(client: Client, site: Site) -> list[Cluster]:
     return clusters
 
 
-def review_cluster(site: Site, cluster: Cluster, workload: WorkloadCluster) -> ClusterAccess:
+def review_cluster(
+    site: Site, cluster: Cluster, workload: WorkloadCluster, reader_session: SessionFactory
+) -> ClusterAccess:
     """Read the cluster's kubeconfigs from their Secrets, and review the account of each."""
     key = talosconfig_key(cluster.namespace, cluster.name)  # kubeconfigs are stored under the same key
     try:
@@ -69,7 +76,14 @@ def review_cluster(site: Site, cluster: Cluster, workload: WorkloadCluster) -> C
 
     reviews = []
     for account, has_kubeconfig in is_stored.items():
-        reviews.append(_log_in(workload, account) if has_kubeconfig else AccountReview(account, "is missing"))
+        if not has_kubeconfig:
+            reviews.append(AccountReview(account, unusable_reason="is missing"))
+        elif account.name == READER_ACCOUNT:
+            reviews.append(_log_in(account, reader_session))  # which refuses an account that can write
+        else:
+            writer = replace(workload, is_read_only=False)
+            session = partial(writer.session, account.kubeconfig_secret_name, WORKLOAD_READ_SECONDS)
+            reviews.append(_log_in(account, session))
     return ClusterAccess(cluster, connected, tuple(reviews))
 
 
@@ -88,16 +102,14 @@ def _accounts_in_use(site: Site, cluster: Cluster, *, connected: bool) -> Iterat
     yield from other_accounts
 
 
-def _log_in(workload: WorkloadCluster, account: Account) -> AccountReview:
-    """Open a session as a run does, and check the account's rights. The read-only account must be unable to write."""
-    if account.name != READER_ACCOUNT:
-        workload = replace(workload, is_read_only=False)
+def _log_in(account: Account, session: SessionFactory) -> AccountReview:
+    """Open a session as a run does, and check the account's rights."""
     try:
-        with workload.session(account.kubeconfig_secret_name, WORKLOAD_READ_SECONDS) as client:
+        with session() as client:
             missing = review_account(client, account)
     except (Unauthenticated, UnusableCredential) as error:
         return AccountReview(account, unusable_reason=f"is unusable: {error}")
-    except KubeError as error:
+    except READ_ERRORS as error:
         return AccountReview(account, read_error=str(error))
 
     if missing:

@@ -1,12 +1,13 @@
 """Read from each workload cluster what `doctor` checks, with the accounts that runs use. A thread reads one cluster."""
 
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cache, partial
 
 from guards.checks.credentials import SecretReader, make_secret_reader
-from guards.checks.outcome import MAX_PARALLEL_CHECKS, UnusableCredential
+from guards.checks.outcome import MAX_PARALLEL_CHECKS
 from guards.checks.session import WorkloadCluster
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes.talos import TALOS
@@ -14,14 +15,12 @@ from guards.kube.errors import KubeError
 from guards.shared.workload_access import KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS
 from guards.workloads.reader import SessionFactory
 from workflows.connect.volumes import VolumeSurvey, list_pool_keys, survey_volumes, volume_policy
-from workflows.doctor.access import ClusterAccess, review_cluster
+from workflows.doctor.access import READ_ERRORS, ClusterAccess, review_cluster
 from workflows.doctor.facts import DoctorFacts
-from workflows.doctor.node_tests import NodeTestSurvey, survey_node_test
+from workflows.doctor.node_tests import NodeTestSurvey, find_node_test, with_outcomes
 from workflows.plan.undrained import ControlPlaneWorkloads, read_control_plane_workloads
 from workflows.site import Cluster, Site
 from workflows.site.cluster_parameters import drains_control_plane
-
-_READ_ERRORS = (KubeError, OSError, UnusableCredential, ValueError)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,25 +56,27 @@ def _read_cluster(
 ) -> _WorkloadFacts:
     workload = WorkloadCluster(cluster.namespace, cluster.name, read_secret)  # proves once that it is read-only
     sessions = partial(workload.session, KUBECONFIGS_SECRET, WORKLOAD_READ_SECONDS)
-    access = review_cluster(site, cluster, workload)
-
+    volumes: VolumeSurvey | str | None = None
     try:
-        node_test = survey_node_test(sessions, client, is_enabled=bool(site.node_test_image_of(cluster)))
-    except _READ_ERRORS as error:
-        node_test = NodeTestSurvey(read_error=str(error))
+        # The volumes come last, because they may take all the time of a session.
+        with _one_session(sessions) as session:
+            access = review_cluster(site, cluster, workload, session)
+            node_test = find_node_test(session, is_enabled=bool(site.node_test_image_of(cluster)))
+            if site.enforces(cluster) and site.preconditions.local_volumes:
+                with session() as reader:
+                    volumes = survey_volumes(reader, volume_policy(site, cluster), list_pool_keys(cluster))
+    except READ_ERRORS as error:  # of the volumes; the other results include their errors
+        volumes = str(error)
 
-    volumes = undrained = None
-    if site.enforces(cluster) and site.preconditions.local_volumes:
-        volumes = _survey_volumes(sessions, site, cluster)
+    undrained = None
     if site.adapter_of(cluster) is TALOS and not drains_control_plane(site, cluster):
         undrained = read_control_plane_workloads(client, workload, manages_itself=cluster is self_managed)
-    return _WorkloadFacts(access, node_test, volumes, undrained)
+    return _WorkloadFacts(access, with_outcomes(node_test, sessions, client), volumes, undrained)
 
 
-def _survey_volumes(sessions: SessionFactory, site: Site, cluster: Cluster) -> VolumeSurvey | str:
-    """Return the cluster's volumes that the config file does not account for, or the message of the read error."""
-    try:
-        with sessions() as reader:
-            return survey_volumes(reader, volume_policy(site, cluster), list_pool_keys(cluster))
-    except _READ_ERRORS as error:
-        return str(error)
+@contextmanager
+def _one_session(sessions: SessionFactory) -> Iterator[SessionFactory]:
+    """Yield a factory whose callers share a session. Each of them gets the error if it cannot be opened."""
+    with ExitStack() as stack:
+        open_once = cache(lambda: stack.enter_context(sessions()))
+        yield lambda: nullcontext(open_once())

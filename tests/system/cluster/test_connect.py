@@ -101,7 +101,7 @@ class Lab:
     def faults(self) -> list[str]:
         site = load(self.site)
         workload = WorkloadCluster("default", "homelab", make_secret_reader(self.client, "argo"))
-        access = review_cluster(site, site.clusters[0], workload)
+        access = review_cluster(site, site.clusters[0], workload, lambda: workload.session(KUBECONFIGS_SECRET, 30))
         return [fault for each in access.account_reviews if (fault := each.unusable_reason or each.read_error)]
 
     def rights(self, secret: str, namespace: str) -> set[tuple[str, ...]]:
