@@ -26,6 +26,7 @@ class ChartSide:
 
     rehearsal: Rehearsal
     frames: tuple[Frame, ...]  # they extend past the end of the run, because the controllers keep working
+    skipped_seconds: float = 0.0  # at the start, which the bars leave out
 
 
 def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehearsal]:
@@ -38,15 +39,20 @@ def compare_modes(watch: PreparedRun, enforce: PreparedRun) -> tuple[str, Rehear
     watch_run = perform(watch)
     enforce_run = perform(enforce)
 
-    # Advance both clusters to the same time, rounded up so that each column covers whole minutes.
-    longest_minutes = max(watch_run.simulated_seconds, enforce_run.simulated_seconds) / 60
+    # A wait of days for the first maintenance window would leave no column for the rollout.
+    skipped = 0.0
+    if enforce.parameters.windows:
+        skipped = next((frame.elapsed_seconds for frame in enforce_run.frames if frame.count_down()), 0.0)
+
+    # Advance both clusters to the end of the chart, rounded up so that each column covers whole minutes.
+    longest_minutes = max(watch_run.simulated_seconds, enforce_run.simulated_seconds - skipped) / 60
     minutes_per_column = max(math.ceil(longest_minutes / _BAR_COLUMNS), 1)
     chart_seconds = 60 * minutes_per_column * _BAR_COLUMNS
     watch.simulation.advance(chart_seconds - watch_run.simulated_seconds)
-    enforce.simulation.advance(chart_seconds - enforce_run.simulated_seconds)
+    enforce.simulation.advance(skipped + chart_seconds - enforce_run.simulated_seconds)
     lines = _chart_lines(
         ChartSide(watch_run, watch_recorder.frames(watch_run.lines)),
-        ChartSide(enforce_run, enforce_recorder.frames(enforce_run.lines)),
+        ChartSide(enforce_run, enforce_recorder.frames(enforce_run.lines), skipped),
     )
     return "".join(f"{line.rstrip()}\n" for line in lines), enforce_run
 
@@ -58,12 +64,14 @@ def _chart_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
     scale = format_seconds(column_seconds)
     legend = f"{_DOWN_SYMBOL} machine down, {_UP_SYMBOL} Ready"
     yield f"Simulated cluster. Time runs left to right, {scale} per column: {legend}."
+    if enforce.skipped_seconds:
+        yield f"With the gate, the chart begins at the first removal, after {format_seconds(enforce.skipped_seconds)}."
     yield ""
 
     yield _format_row("", ("WITHOUT THE GATE", "WITH THE GATE"))
     yield _format_row("", ("Cluster API sets the pace", "each removal needs a permit"))
     for slot_index, slot in enumerate(watch.frames[0].slots):
-        bars = [_downtime_bar(side.frames, slot_index, column_seconds) for side in sides]
+        bars = [_downtime_bar(side, slot_index, column_seconds) for side in sides]
         yield _format_row(slot.original_machine_name, bars)
 
     yield ""
@@ -104,7 +112,7 @@ def _format_row(label: str, cells: Sequence[str]) -> str:
     return _GAP.join([label.ljust(_LABEL_WIDTH), *padded_cells])
 
 
-def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: float) -> str:
+def _downtime_bar(side: ChartSide, slot_index: int, column_seconds: float) -> str:
     """Return the text bar that shows when one machine was up or down.
 
     Each column shows the state at the midpoint of its time span. Two machines therefore appear down in the same column
@@ -112,8 +120,8 @@ def _downtime_bar(frames: Sequence[Frame], slot_index: int, column_seconds: floa
     """
     bar = ""
     for column in range(_BAR_COLUMNS):
-        midpoint = (column + 0.5) * column_seconds
-        frame = next(frame for frame in reversed(frames) if frame.elapsed_seconds <= midpoint)
+        midpoint = side.skipped_seconds + (column + 0.5) * column_seconds
+        frame = next(frame for frame in reversed(side.frames) if frame.elapsed_seconds <= midpoint)
         bar += _UP_SYMBOL if frame.slots[slot_index].state == READY else _DOWN_SYMBOL
     return bar
 

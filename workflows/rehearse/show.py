@@ -329,4 +329,6 @@ def _format_hours_minutes(seconds: float) -> str:
 
 
 def format_seconds(seconds: float) -> str:
+    if seconds >= timedelta(days=1).total_seconds():
+        return f"{seconds / 3600:.0f} h"
     return f"{seconds:.0f} s" if seconds < 100 else f"{seconds / 60:.0f} min"

@@ -62,6 +62,15 @@ def test_init_generates_config_from_live_cluster_using_only_reads(
 
 
 @pytest.mark.thorough
+def test_init_includes_a_cluster_without_workers(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
+    edit(cluster, DEPLOYMENTS, list.clear)
+    result = init()
+    assert result.exit_code == 0, result.output
+    assert [each.name for each in load(folder / "rollout.yaml").clusters] == ["homelab"]
+    assert run("export").exit_code == 0
+
+
+@pytest.mark.thorough
 def test_init_disables_events_if_argo_events_is_not_installed(init: Run, cluster: Installation, folder: Path) -> None:
     cluster.replies[BUSES] = not_found("")
     assert init().exit_code == 0

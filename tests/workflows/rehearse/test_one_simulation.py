@@ -87,6 +87,15 @@ def test_rehearsal_removes_machines_only_in_the_window(run: Run, folder: Path) -
     assert "starting on a Monday at 00:00 UTC" in rehearsal["summary"]
 
 
+def test_chart_leaves_out_the_wait_for_the_first_window(run: Run, folder: Path) -> None:
+    path = config(folder, {"workers": [WEB]}, windows=["sat 22:00 6h"])
+    chart = run("rehearse", "--site", str(path), "--only", "web", "--compare").stdout
+    _, without_gate, with_gate = next(row for row in chart.splitlines() if row.startswith("web-1")).split()
+    assert without_gate.startswith("██")
+    assert with_gate.startswith("██")
+    assert "the chart begins at the first removal, after 142 h" in chart
+
+
 @pytest.mark.parametrize(
     ("pool", "cause"),
     [
@@ -103,18 +112,15 @@ def test_both_refuse_the_pools_that_export_refuses(run: Run, folder: Path, pool:
         simulate(path)
 
 
-@pytest.mark.parametrize(
-    ("provider", "version", "rule"),
-    [("talos", "v1.36.0", "version-skew"), ("kubeadm", "v1.34.0", "version-skew")],
-)
+@pytest.mark.parametrize(("provider", "version"), [("talos", "v1.36.0"), ("kubeadm", "v1.34.0")])
 def test_run_refuses_the_versions_of_pools_that_are_not_exported(
-    run: Run, folder: Path, provider: str, version: str, rule: str
+    run: Run, folder: Path, provider: str, version: str
 ) -> None:
     pools = {"controlPlane": CONTROL_PLANE | {"version": "v1.35.2"}, "workers": [WEB | {"version": version}]}
     path = config(folder, pools, controlPlaneProvider=provider)
     rehearsal, simulated = rehearsed(run, path), simulate(path)
     assert rehearsal["exit"] == simulated.exit_code == Exit.REFUSED
-    assert [finding.rule for finding in simulated.findings] == [rule]
+    assert [finding.rule for finding in simulated.findings] == ["version-skew"]
     assert simulated.replaced == ()
 
 
