@@ -3,14 +3,13 @@
 Data of an unexpected shape is returned unchanged, so that validation refuses it.
 """
 
-from dataclasses import asdict
-
-from guards.core.verdict import Result
+from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.migrations.messages import recover_findings, split_pause_commands
 from guards.kube.migrations.stops import migrate_stop
 from guards.kube.ports import Object
 from guards.shared.messages.remedies import Risk
+from guards.shared.stored import type_adapter
 
 _RETIRED_RUN_STATE_KEYS = {
     "asked_at", "available_at_last_good", "calm", "conditions_met_at", "known", "looked_at", "missing", "never_ready",
@@ -44,7 +43,8 @@ def migrate_outcome(outcome: Object) -> Object:
     if "causes" in outcome or code == Exit.DONE or code not in list(Exit):
         return outcome
     result = recover_findings(Result(Exit(code), sentence))
-    return outcome | {"causes": list(map(asdict, result.causes)), "label": result.label}
+    causes = type_adapter(tuple[Finding, ...]).dump_python(result.causes, mode="json", by_alias=True)
+    return outcome | {"causes": causes, "label": result.label}
 
 
 def migrate_run_state(stored: object) -> object:
