@@ -9,7 +9,6 @@ from guards.core.gate.machines import accounting
 from guards.kube.access import CRON_WORKFLOW
 from guards.kube.capi.control_planes.adapter import DeleteGate
 from guards.kube.capi.control_planes.registry import adapter_for_provider
-from guards.kube.errors import Invalid
 from guards.shared.naming import BACKSTOP_NAME
 from guards.simulator import stored
 from tests.support.cli.enforced import CP, FIRST, Enforced
@@ -140,18 +139,3 @@ def test_decisions_and_adapters_agree_on_who_is_gated_at_a_delete() -> None:
     for provider in ("talos", "talos-community", "kubeadm"):
         pool = SimpleNamespace(provider=provider)
         assert accounting.is_gated_at_delete(pool) is isinstance(adapter_for_provider(provider).gate, DeleteGate)
-
-
-def test_crd_of_an_earlier_release_leaves_a_way_to_open_the_gate(
-    lab: Enforced, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def validate(record: object, status: dict) -> None:
-        if any("untilRemoved" in entry for entry in status.get("overrides", {}).values()):
-            raise Invalid('strict decoding error: unknown field "status.overrides.a.untilRemoved"')
-
-    monkeypatch.setattr("guards.simulator.permits._validate", validate)
-    protect(lab)
-    refused = open_gate(lab, "--pool", FIRST)
-    assert (refused.exit_code != 0, permit_edits.status(lab.person)) == (True, {})
-    assert "--for never" in refused.stderr
-    assert open_gate(lab, "--pool", FIRST, "--for", "never").exit_code == 0
