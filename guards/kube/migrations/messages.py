@@ -26,7 +26,8 @@ _CAUSE_WITH_RULE = re.compile(r"(.+?) \[([\w-]+)\](?:; |\.?$)")
 """One cause with its rule, in a message of the form `CAUSE [RULE]; CAUSE [RULE].`"""
 _ADVICE = re.compile(r"(?i)(next|then|check|or|if|to|unless|repair first)\b|.*\b(kubectl|capi-rollout|argo|talosctl) ")
 """A clause that gives advice: it starts like an instruction, or contains a command."""
-_ADVICE_BEFORE_DETAILS = re.compile(r"(.+?); next: .+?; details: (.+)")
+_ADVICE_BEFORE_DETAILS = re.compile(r"; next: .+?; details: ")
+"""What lies between the first cause and the others, if those are long."""
 _WAIVER = re.compile(r"add ([\w-]+/\S+) to preconditions\.waive")
 
 
@@ -57,7 +58,7 @@ def recover_findings(result: Result) -> Result:
     """
     label = Decision.REFUSED.value if result.sentence.startswith("refused: ") else ""
     message = result.sentence.removeprefix("refused: ")
-    message = _without_advice_before_details(message)
+    message = _ADVICE_BEFORE_DETAILS.sub("; ", message, count=1)
     causes = []
     if result.exit is Exit.REFUSED:
         for text, rule in _CAUSE_WITH_RULE.findall(message):
@@ -66,15 +67,6 @@ def recover_findings(result: Result) -> Result:
     if not causes:
         causes = [_parse_finding(message, rule="")]
     return replace(result, causes=tuple(causes), label=label)
-
-
-def _without_advice_before_details(message: str) -> str:
-    """Return the causes of `CAUSE; next: ADVICE; details: CAUSES`. Any other message is returned as it is."""
-    match = _ADVICE_BEFORE_DETAILS.fullmatch(message)
-    if match is None:
-        return message
-    lead, details = match.groups()
-    return details if details.startswith(lead.removesuffix("…")) else f"{lead}; {details}"
 
 
 def _parse_finding(text: str, rule: str) -> Finding:

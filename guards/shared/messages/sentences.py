@@ -15,14 +15,13 @@ from itertools import chain, groupby
 from typing import Protocol
 
 from guards.shared.messages.remedies import Purpose, Remedy, Risk, sort_by_risk
-from guards.shared.messages.text import as_headline, printable, split_clauses, truncate_bytes
+from guards.shared.messages.text import printable, split_clauses, truncate_bytes
 from guards.shared.naming import PAUSE_CLUSTER_PATCH, PAUSED_ANNOTATION
 
 UNLIMITED = sys.maxsize
 MAX_HEADLINE_CHARS = 140
 """Of the cause with which a message begins. A longer one is shortened there, and is whole in the details."""
 _MAX_CHARS_BEFORE_ADVICE = 240
-DETAILS_SEPARATOR = "; details: "
 _MAX_PHONE_LINE_LENGTH = 220
 _MAX_PHONE_LENGTH = 450
 """The maximum number of characters with which a notification says what has happened."""
@@ -90,26 +89,22 @@ def format_findings(findings: Sequence[FindingLike], limit: int = UNLIMITED) -> 
 def format_failure(findings: Sequence[FindingLike], label: str = "", limit: int = UNLIMITED) -> str:
     """Return the status message of a failed step, prefixed with `label`.
 
-    The advice follows a short cause, so that it shows wherever the line is cut. The message ends with a full stop
+    If the causes are long, the advice directly follows the first of them. The message ends with a full stop
     only if it has no remedies, because a full stop after a command could be copied with it.
     """
     prefix = f"{label}: " if label else ""
     limit -= len(prefix) + len(".")
     if not any(finding.remedies for finding in findings):
         return prefix + format_findings(findings, limit).removesuffix(".") + "."
-    if len("; ".join(map(format_with_rule, findings))) <= _MAX_CHARS_BEFORE_ADVICE:
+    if len(findings) == 1 or len("; ".join(map(format_with_rule, findings))) <= _MAX_CHARS_BEFORE_ADVICE:
         return prefix + format_findings(findings, limit)
     return prefix + _format_with_details_last(findings, limit)
 
 
 def _format_with_details_last(findings: Sequence[FindingLike], limit: int) -> str:
-    """Return `FIRST CAUSE; next: REMEDIES; details: OTHER CAUSES`. A long first cause is whole only in the details."""
-    details = list(map(format_with_rule, findings))
-    if len(details[0]) <= _MAX_CHARS_BEFORE_ADVICE:
-        lead = details.pop(0)
-    else:
-        lead = as_headline(with_subject(findings[0], findings[0].gist or findings[0].text))
-    tail = DETAILS_SEPARATOR + "; ".join(details)
+    """Return `FIRST CAUSE; next: REMEDIES; details: OTHER CAUSES`."""
+    lead, *details = map(format_with_rule, findings)
+    tail = "; details: " + "; ".join(details)
     # Long remedies must not crowd out the causes.
     reserved_for_details = min(_byte_length(tail), limit // 4)
     opening = _join_within_limit(lead, [finding.remedies for finding in findings], limit - reserved_for_details)

@@ -10,7 +10,7 @@ _END = r";|,\s|\.\s|\.$|\s[\[(·]|\)|`|\n|\s\s"
 COMMAND = re.compile(rf"""{_START}(?:'[^'\n]*'|"[^"\n]*"|\$\([^)]*\)|(?!{_END}).)*""")
 
 SCALE = re.compile(r"[Ss]et replicas of \w+ ([\w-]+) to (\d+)")
-_NEXT_REMEDY = re.compile(r"; (?:next:|or|also) |\n  - |\n\n")
+_NEXT_REMEDY = re.compile(r"; (?:next:|or|also|details:) |\n  - |\n\n")
 
 
 class Rank(IntEnum):

@@ -7,6 +7,7 @@ from functools import cache
 from guards.core.verdict import collect_remedies
 from guards.output.ending import format_ending
 from guards.shared.messages.layout import is_command_line
+from guards.shared.messages.sentences import format_with_rule
 from tests.support.simulator.rehearsals import example
 from workflows.rehearse.play import rehearse_scenario
 from workflows.rehearse.rehearsal import Rehearsal
@@ -60,4 +61,5 @@ def assert_readable(rehearsal: Rehearsal) -> None:
     harmless = "\n".join(lines).partition("can lose data")[0]
     assert not any(remedy.command in harmless for remedy in remedies if remedy.is_last_resort and remedy.command)
     if remedies:  # also where only one line is possible
-        assert result.sentence.index("; next: ") < 300, result.sentence
+        first_cause = format_with_rule(result.findings[0])
+        assert result.sentence.index("; next: ") < max(len(first_cause), 240) + 20, result.sentence
