@@ -1,6 +1,6 @@
 - id: capi-rollout-verify
   name: verify Cluster API machines
-  description: Would a rollout without a spare machine work as it is written here? Changes are those since HEAD.
+  description: Would a rollout without a spare machine work as it is written here? The branch counts as one change.
   # -P: a folder `workflows` of the repository that is verified is not this program.
   entry: python -P -m workflows verify .
   # No language_version: pre-commit takes only one, and fails where that Python is missing.

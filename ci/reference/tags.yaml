@@ -559,8 +559,8 @@ cluster-name:
   means: "`rollout.yaml` names a Cluster that is not in the repository, while another Cluster has no entry."
   do: Correct the name, and repeat `capi-rollout install`. **A cluster without an entry is not gated.**
 export:
-  means: An exported pool, or the image in the exported WorkflowTemplate, does not match `rollout.yaml`. A person or a
-    [bot](renovate.md) has changed only one of them. It is only a warning for the pools that `export --only` has left for later.
+  means: An exported file does not match `rollout.yaml`, or `export` would refuse that file. A person or a [bot](renovate.md) has changed
+    only one of them, or another version has exported it. It is only a warning for the pools that `export --only` has left for later.
   do: Run the printed `export`. If a generated pool was edited, first undo that, or make `rollout.yaml` say the same.
 health-override:
   means: Argo CD or Flux waits for healthy MachineDeployments before it applies the control plane, so an upgrade deadlocks.
@@ -603,8 +603,8 @@ reference:
   do: Add the object, or correct the name. If you manage it elsewhere, check that it exists. Replace `serverRef` with [a
     ServerClass](hosts.md#templates-with-serverref). Keep a template with `nodeReuse` until its machines are replaced.
 safeguard:
-  means: The commit removes `storage` or `checks` from `rollout.yaml`.
-  do: Restore the key. If you mean to **give up that protection**, set it to `[]`.
+  means: The commit removes a cluster's last window, an approval, `trigger: false`, `storage` or `checks` from `rollout.yaml`.
+  do: Restore the key, unless you mean to **give up that protection**.
 secret-build:
   means: An encrypted Secret would not reach the cluster, or would arrive still encrypted.
   do: With Argo CD, list it in a ksops generator, and enable plugins. With Flux, list it in `resources`, and set `decryption`.

@@ -12,11 +12,14 @@ from guards.kube.ports import Object
 from guards.parameters import Remediate, Scope
 from guards.probes.context import ProbeContext
 from guards.shared.drain import UNDRAINING_PROVIDER
-from guards.shared.messages.remedies import safe_remedy
-from guards.shared.storage import Disks
-from guards.storage.contradictions import SIDERO_ERASURE, DiskErasure, RemovalCircumstances
+from guards.storage.contradictions import (
+    CLEANING_FIELD,
+    SIDERO_ERASURE,
+    DiskErasure,
+    RemovalCircumstances,
+    metal3_erasure,
+)
 
-_MODE_FIELD = "automatedCleaningMode"
 _DEFAULT_MODE = "metadata"  # of a BareMetalHost that sets none; it erases the partition tables
 
 
@@ -52,23 +55,7 @@ def _read_erasure(context: ProbeContext, infrastructure_ref: Object) -> DiskEras
     if kind != "Metal3Machine":
         return None
 
-    modes = _cleaning_modes(context, get_str(infrastructure_ref, "name"))
-    if modes == {"disabled"}:
-        enable_cleaning = safe_remedy(f"set {_MODE_FIELD}: metadata in the Metal3MachineTemplate")
-        effect = "Metal3's cleaning is disabled, so a successor may find old data"
-        return DiskErasure(Disks.KEPT, effect, (enable_cleaning,))
-
-    disable_cleaning = safe_remedy(
-        f"set {_MODE_FIELD}: disabled in the Metal3MachineTemplates of the old and the new machines"
-    )
-    if modes:  # the machine or its host enables the cleaning
-        return DiskErasure(Disks.WIPED, "Metal3 cleans the disks of the host", (disable_cleaning,))
-
-    allow_reading = safe_remedy(
-        "if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them"
-    )
-    assumption = f"Metal3 cleans the disks by default, and the host's {_MODE_FIELD} is unknown"
-    return DiskErasure(Disks.WIPED, assumption, (disable_cleaning, allow_reading))
+    return metal3_erasure(_cleaning_modes(context, get_str(infrastructure_ref, "name")))
 
 
 def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
@@ -80,7 +67,7 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
     try:
         machine_kind = context.cluster.discovered(INFRA_GROUP, "Metal3Machine")
         machines = context.list_by_name(machine_kind, context.namespace)
-        if mode := get_str(machines.get(name, {}), "spec", _MODE_FIELD):
+        if mode := get_str(machines.get(name, {}), "spec", CLEANING_FIELD):
             modes.add(mode)
         host_kind = context.cluster.discovered(METAL3_GROUP, "BareMetalHost")
         hosts = context.list_by_name(host_kind, context.namespace)
@@ -92,5 +79,5 @@ def _cleaning_modes(context: ProbeContext, name: str) -> set[str]:
         consumer_kind = get_str(consumer, "kind")
         consumer_name = get_str(consumer, "name")
         if consumer_kind == "Metal3Machine" and consumer_name == name:
-            modes.add(get_str(host, "spec", _MODE_FIELD) or _DEFAULT_MODE)
+            modes.add(get_str(host, "spec", CLEANING_FIELD) or _DEFAULT_MODE)
     return modes

@@ -42,6 +42,26 @@ class Contradiction:
 
 
 SIDERO_ERASURE = DiskErasure(Disks.WIPED, "Sidero erases every disk of a host")
+CLEANING_FIELD = "automatedCleaningMode"
+_DISABLE_CLEANING = safe_remedy(
+    f"set {CLEANING_FIELD}: disabled in the Metal3MachineTemplates of the old and the new machines"
+)
+
+
+def metal3_erasure(modes: set[str]) -> DiskErasure:
+    """Return what Metal3 does to the disks, given the cleaning modes that a machine and its host are known to have."""
+    if modes == {"disabled"}:
+        enable_cleaning = safe_remedy(f"set {CLEANING_FIELD}: metadata in the Metal3MachineTemplate")
+        effect = "Metal3's cleaning is disabled, so a successor may find old data"
+        return DiskErasure(Disks.KEPT, effect, (enable_cleaning,))
+    if modes:  # the machine or its host enables the cleaning
+        return DiskErasure(Disks.WIPED, "Metal3 cleans the disks of the host", (_DISABLE_CLEANING,))
+
+    allow_reading = safe_remedy(
+        "if the BareMetalHosts disable the cleaning, set preconditions.hosts: true, so that runs may read them"
+    )
+    assumption = f"Metal3 cleans the disks by default, and the host's {CLEANING_FIELD} is unknown"
+    return DiskErasure(Disks.WIPED, assumption, (_DISABLE_CLEANING, allow_reading))
 
 
 def find_contradictions(entry: StorageEntry, circumstances: RemovalCircumstances) -> Iterator[Contradiction]:

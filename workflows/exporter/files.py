@@ -27,6 +27,7 @@ from guards.checks.expression import CelMissing
 from guards.shared.messages.text import short_repr
 from workflows.exporter.changes import Change
 from workflows.exporter.disk import (
+    disk_reader,
     existing_files,
     has_generated_header,
     list_files,
@@ -138,11 +139,11 @@ def export_to(  # noqa: PLR0913 - the flags of the command
         raise SiteError(f"the config file exports no pool {only}. Next: choose one of {choices}")
 
     refuse_newer_overlay(root)
-    patch_report = check_patches(site, partial(read_exported_patches, root), only)
+    patch_report = check_patches(site, partial(read_exported_patches, disk_reader(root)), only)
     if site.bundle:
         require_generated_bundle(root)
 
-    user_kustomizations = read_kustomizations(site, root)
+    user_kustomizations = read_kustomizations(site, disk_reader(root))
     is_from_program = is_changed_by_program(site)
     text_by_path = _render_files(site, user_kustomizations, is_from_program=is_from_program)
 

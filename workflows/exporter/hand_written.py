@@ -22,7 +22,7 @@ from guards.kube.access import ROLLOUT_PERMIT
 from guards.kube.fields import get_list, get_str
 from guards.shared.argo.hooks import HOOK_TEMPLATE_PREFIX
 from workflows.exporter.changes import Change
-from workflows.exporter.disk import read_normalized
+from workflows.exporter.disk import TextReader, read_normalized
 from workflows.exporter.errors import OtherImage, Unreadable
 from workflows.exporter.overlay import (
     BACKSTOP_TEMPLATE_FILE,
@@ -101,13 +101,13 @@ class Todo:
         return f"{cause} Before you commit or apply this folder:\n{steps.format(namespace=self.namespace)}"
 
 
-def read_kustomizations(site: Site, root: Path) -> Kustomizations:
+def read_kustomizations(site: Site, read: TextReader) -> Kustomizations:
     """Read the kustomizations of the exported folders that `export` does not generate. Raises Unreadable."""
     user_kustomizations = {}
     for default_path in kustomization_paths(site):
         for name in kustomize.FILE_NAMES:
             path = default_path.with_name(name)
-            text = read_normalized(root / path)
+            text = read(path)
             if text is None:
                 continue
             is_generated = name == KUSTOMIZATION_FILE and text.startswith(GENERATED_HEADER)
@@ -176,6 +176,18 @@ def _find_moved_objects(namespace: str, folder: PurePosixPath, texts: dict[PureP
     return (*permits, *other_objects)
 
 
+def require_same_image(site: Site, user_kustomizations: Kustomizations) -> None:
+    """Raise OtherImage if a kustomization pins another version of the step image than rollout.yaml."""
+    for path, content in user_kustomizations.values():
+        if version := _find_other_version(site, content):
+            raise OtherImage(path, version, site.image)
+
+
+def _find_other_version(site: Site, content: Manifest) -> str | None:
+    versions = map(kustomize.pinned_version, kustomize.find_image_entries(content, site.image.name))
+    return next((version for version in versions if version and version != site.image.pin), None)
+
+
 def image_pin_changes(
     site: Site, root: Path, user_kustomizations: Kustomizations, *, may_update: bool
 ) -> Iterator[Change]:
@@ -183,19 +195,15 @@ def image_pin_changes(
 
     If a version differs and `may_update` is false, raise OtherImage.
     """
+    if not may_update:
+        require_same_image(site, user_kustomizations)
+        return
     for path, content in user_kustomizations.values():
-        entries = kustomize.find_image_entries(content, site.image.name)
-        if may_update and not entries:
+        if not kustomize.find_image_entries(content, site.image.name):
             yield from _image_name_changes(site, root, path, content)
-        for entry in entries:
-            version = kustomize.pinned_version(entry)
-            if not version or version == site.image.pin:
-                continue
-            if not may_update:
-                raise OtherImage(path, version, site.image)
+        elif _find_other_version(site, content):
             old = read_normalized(root / path) or ""
             yield Change(path, old, kustomize.replace_image_pin(old, site.image))
-            break  # that change updates all entries of the file
 
 
 def _image_name_changes(site: Site, root: Path, path: PurePosixPath, content: Manifest) -> Iterator[Change]:

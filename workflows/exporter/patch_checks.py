@@ -81,21 +81,33 @@ class PatchReport(NamedTuple):
 def check_patches(site: Site, read_exported: ExportedPatchReader, only: str | None = None) -> PatchReport:
     """Validate the Talos patches of the exported pools, and raise BadPatches if any has an error."""
     pools = list(_exported_pools(site, only))
-    patched_pools = [patches for patches in pools if patches.sources]
-    findings = _PatchFindings()
-    for patches in patched_pools:
-        _check_size(patches, findings)
-        _check_unquoted_values(patches, findings)
-        _check_boms(patches, read_exported, findings)
+    findings = _check_writing(pools, read_exported)
     validation_message = _apply_rules(site, pools, findings)
 
     if findings.errors:
         raise BadPatches(_format_messages(findings.errors))
     return PatchReport(
         warnings=[f"warning: {line}" for line in _format_messages(findings.warnings)],
-        validation_message=validation_message if patched_pools else "",
+        validation_message=validation_message if any(patches.sources for patches in pools) else "",
         skipped_check_messages=summarize_unchecked_briefly(findings.not_checked),
     )
+
+
+def require_well_written_patches(site: Site, read_exported: ExportedPatchReader) -> None:
+    """Raise BadPatches for the errors that do not show in an exported pool, such as an unquoted value."""
+    findings = _check_writing(list(_exported_pools(site, only=None)), read_exported)
+    if findings.errors:
+        raise BadPatches(_format_messages(findings.errors))
+
+
+def _check_writing(pools: Sequence[_PoolPatches], read_exported: ExportedPatchReader) -> _PatchFindings:
+    findings = _PatchFindings()
+    for patches in pools:
+        if patches.sources:
+            _check_size(patches, findings)
+            _check_unquoted_values(patches, findings)
+            _check_boms(patches, read_exported, findings)
+    return findings
 
 
 def _format_messages(messages: dict[str, list[str]]) -> list[str]:

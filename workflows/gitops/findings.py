@@ -1,4 +1,4 @@
-"""The findings that verify reports, and its catalogue of rules."""
+"""The findings about a commit, which `verify` and `plan --git` print, and the catalogue of their rules."""
 
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
@@ -8,6 +8,9 @@ from guards.shared.messages.advised_runs import AdvisedRun
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
 
+NO_PLACE = SourceLocation("", 0)
+"""The place of a finding about a live cluster, which has no file."""
+
 
 class Severity(StrEnum):
     ERROR = "error"
@@ -16,6 +19,8 @@ class Severity(StrEnum):
 
     It does not affect the exit code.
     """
+    INFO = "info"
+    """No problem, but a fact about the commit. Only `plan` prints it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +39,13 @@ class VerifyFinding:
     """The target of a reference, if the finding only says that it may be applied from elsewhere."""
     object_kind: str = field(default="", compare=False)  # this and the name are set if the subject is an object
     object_name: str = field(default="", compare=False)
+    impact: str = field(default="", compare=False)  # whole sentences on the consequence, and on how to avoid it
+    override_command: str = field(default="", compare=False)  # allows the change anyway, and wipes its machines
 
     @property
     def message(self) -> str:
         """The message, beginning with the affected object."""
-        if self.description.startswith(self.subject):
+        if self.impact or self.description.startswith(self.subject):
             return self.description
         return f"{self.subject}: {self.description}"
 
@@ -58,6 +65,12 @@ def make_warning(
 ) -> VerifyFinding:
     error = make_error(rule, subject, place, text, next=next)
     return replace(error, severity=Severity.WARNING)
+
+
+def make_notice(severity: Severity, rule: str, place: SourceLocation, text: str, *, impact: str) -> VerifyFinding:
+    """Return a finding about what a change does, whose `text` names the objects. At `NO_PLACE`, it has no command."""
+    command = edit_command(place) if place.path else ""
+    return VerifyFinding(rule, severity, place, place.path, text, command, impact=impact)
 
 
 def build_and_verify_command(build_command: str) -> str:
@@ -101,8 +114,11 @@ RULES = {
     "secret-build": "every encrypted Secret reaches the cluster, decrypted",
     "namespace": "no `namespace:` of a build moves an object out of the namespace it names",
     "gate": "the whole gate is synced with the pools, and can hold each supported pool that is not exempt",
-    "export": "the exported pools and the exported step image match the config file",
-    "safeguard": "the config file loses neither `storage` nor `checks` (compared with git; a warning)",
+    "export": "`export` accepts the config file, and would change no object",
+    "safeguard": "no window, approval, `trigger: false`, `storage` or `checks` is lost (compared with git; a warning)",
+    "protect": "`protect` admits each deletion and scale-down (compared with git)",
+    "storage-setup": "no `storage` entry says that the disks are kept if the provider erases them",
+    "no-window": "a maintenance window outlasts the fixed delays before a replacement",
     "cluster-name": "the config file names no missing Cluster while a Cluster of the tree has no entry",
     "no-effect": "no machine is replaced for an edit to Talos' bootstrap manifests (compared with git; a warning)",
 }

@@ -1,4 +1,4 @@
-"""Load the manifests that GitOps would apply before and after a change, in the same way as `verify`.
+"""Load the manifests that GitOps would apply before and after a change.
 
 The change leads from a `base` commit to a `tip` commit, or to the working tree if `tip` is None.
 """
@@ -24,6 +24,14 @@ from workflows.gitops.repository.files import (
 from workflows.gitops.repository.git import Repository
 from workflows.gitops.repository.settings import BadSettings, VerifySettings, read_settings
 from workflows.gitops.tree import Tree
+
+
+@dataclass(frozen=True, slots=True)
+class LoadOptions:
+    folder: str
+    helm: str | None = None  # the program that renders charts, if they are to be rendered
+    exclude: tuple[str, ...] = ()  # this and `unrelated` add to the settings of those names
+    unrelated: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,42 +72,59 @@ def open_git_range(
     """
     repository = Repository(folder)
     try:
-        yield _load_range(repository, folder, revision_range, helm, unrelated)
+        tip, base = _resolve_range(repository, revision_range)
+        options = LoadOptions(folder, helm, unrelated=unrelated)
+        yield compare_with_base(load_tip(repository, tip, options), tip, base, options)
     finally:
         repository.close()
 
 
-def _load_range(
-    repository: Repository, folder: str, revision_range: str, helm: str | None, unrelated: tuple[str, ...]
-) -> GitRange:
-    tip, base = _resolve_range(repository, revision_range)
-    tip_files: FileReader = tip or Worktree(repository.root_path)
-    tip_settings = read_settings(tip_files, folder)
-    base_settings = _read_base_settings(base, folder)
+def load_tip(repository: Repository | None, tip: Commit | None, options: LoadOptions) -> Tree:
+    """Load the end of a range. `repository` is None outside of git. Raises BadSettings or YamlLimitExceeded."""
+    folder = options.folder
+    files = _tip_files(repository, tip)
+    patterns = (*options.exclude, *read_settings(files, folder).exclude)
+    if repository is None:
+        return load_tree(DocumentCache(FilteredFiles(files, folder, patterns)), folder, None, set(), options.helm)
 
+    cache = DocumentCache(FilteredFiles(files, folder, patterns, repository.is_trackable))
+    tree = load_tree(cache, folder, repository.root_path, repository.remote_urls(), options.helm)
+    if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
+        tree.stores_plaintext = repository.stores_plaintext
+        tree.is_trackable = repository.is_trackable
+    return tree
+
+
+def _tip_files(repository: Repository | None, tip: Commit | None) -> FileReader:
+    return tip or Worktree(repository.root_path if repository else None)
+
+
+def compare_with_base(after: Tree, tip: Commit | None, base: Commit, options: LoadOptions) -> GitRange:
+    """Load the start of a range, whose end `load_tip` has returned. Raises CommitUnavailable or YamlLimitExceeded."""
+    folder = options.folder
+    repository = base.repository
+    changed_names = base.find_changed_file_names(tip)
+    if not changed_names:
+        return unchanged_range(after)
+
+    tip_settings = read_settings(_tip_files(repository, tip), folder)
+    base_settings = _read_base_settings(base, folder)
     # Both ends exclude the same paths, so that a new exclusion does not look like a deletion.
-    tip_cache = DocumentCache(FilteredFiles(tip_files, folder, tip_settings.exclude, repository.is_trackable))
+    base_files = FilteredFiles(base, folder, (*options.exclude, *tip_settings.exclude))
     # The base reuses what was parsed for the tip, for each file that is the same in both.
     is_unchanged = partial(base.is_same_in_commit, tip) if tip else base.is_same_in_worktree
-    base_files = FilteredFiles(base, folder, tip_settings.exclude)
-    base_cache = DocumentCache(base_files, tip_cache, is_unchanged)
-
-    remotes = repository.remote_urls()
-    after = load_tree(tip_cache, folder, repository.root_path, remotes, helm)
-    before = load_tree(base_cache, folder, repository.root_path, remotes, helm)
-    if tip is None:  # the working tree can have files that git ignores, or encrypts when they are committed
-        after.stores_plaintext = repository.stores_plaintext
-        after.is_trackable = repository.is_trackable
+    base_cache = DocumentCache(base_files, after.document_cache, is_unchanged)
+    before = load_tree(base_cache, folder, repository.root_path, repository.remote_urls(), options.helm)
 
     def is_listed_as_unrelated(path: str) -> bool:
         # Both commits must list it. If one sufficed, a pull request could hide its own changes.
         for settings in (tip_settings, base_settings):
-            if not matches_any_pattern(path, folder, (*settings.exclude, *settings.unrelated, *unrelated)):
+            patterns = (*settings.exclude, *settings.unrelated, *options.exclude, *options.unrelated)
+            if not matches_any_pattern(path, folder, patterns):
                 return False
         return True
 
     paths = _TreePaths(repository, folder, base)
-    changed_names = base.find_changed_file_names(tip)
     return GitRange(
         after=after,
         before=before,
@@ -108,6 +133,10 @@ def _load_range(
         is_listed_as_unrelated=is_listed_as_unrelated,
         list_base_files=paths.list_base_files,
     )
+
+
+def unchanged_range(tree: Tree) -> GitRange:
+    return GitRange(after=tree, before=tree, changed_files={})
 
 
 def _resolve_range(repository: Repository, revision_range: str) -> tuple[Commit | None, Commit]:

@@ -21,6 +21,7 @@ from guards.kube.access import ARGO_GROUP, CLUSTER
 from workflows.gitops.appliers import discovery
 from workflows.gitops.appliers.argo_cds import find_setting_nodes
 from workflows.gitops.appliers.context import RenderContext
+from workflows.gitops.appliers.flux import is_kustomization
 from workflows.gitops.appliers.model import Applier, Engine
 from workflows.gitops.appliers.places import RepoPaths
 from workflows.gitops.charts import Charts
@@ -67,9 +68,7 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
         chart_template_paths=templates,
     )
 
-    # Argo CD keeps the load restrictions unless its settings lift them. Flux always lifts them.
-    build_options = find_setting_nodes(documents, BUILD_OPTIONS_KEY)
-    restricted = not any(_NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
+    restricted = _has_load_restrictions(tree)
     kustomize_command = fallback.find_build_command(root)
     context = RenderContext(
         document_cache=document_cache,
@@ -87,6 +86,22 @@ def load_tree(document_cache: DocumentCache, folder: str, top: str | None, remot
     tree.has_known_url = bool(context.remote_urls)
     tree.checked_appliers = tree.appliers
     return tree
+
+
+def _has_load_restrictions(tree: Tree) -> bool:
+    """Return whether a kustomization that no Flux object is known to build may read only the files of its folder.
+
+    Argo CD keeps the restrictions unless its settings lift them. Flux always lifts them, and it can apply any folder
+    through a source that is not read, such as an OCI artifact of this repository.
+    """
+    if any(map(is_kustomization, tree.raw_objects)) and not any(map(_is_application, tree.raw_objects)):
+        return False
+    build_options = find_setting_nodes(tree.documents, BUILD_OPTIONS_KEY)
+    return not any(_NO_LOAD_RESTRICTIONS in str(node.value) for node in build_options)
+
+
+def _is_application(resource: Object) -> bool:
+    return resource.kind.startswith("Application") and resource.group == ARGO_GROUP
 
 
 def _find_appliers(tree: Tree, context: RenderContext) -> Iterator[Applier]:
@@ -145,8 +160,7 @@ def _find_unreferenced(
 def _has_only_flux(tree: Tree) -> bool:
     """Return whether the tree has Flux objects, and no sign of Argo CD: no Application or sync wave."""
     for resource in tree.raw_objects:
-        is_application = resource.kind.startswith("Application") and resource.group == ARGO_GROUP
-        if is_application or resource.annotation_node(SYNC_WAVE):
+        if _is_application(resource) or resource.annotation_node(SYNC_WAVE):
             return False
     return any(".fluxcd." in f".{resource.group}" for resource in tree.raw_objects)
 

@@ -1,65 +1,51 @@
 """Analyze a git range offline, for `plan --git`.
 
-Given a range such as `origin/main..`, this module compares the manifests at its two ends in three steps. It finds
-the pools whose machines would be replaced or deleted. It checks whether the gate would hold those pools. Finally it
-traces every changed file, so that a change whose effect is unknown (a `Doubt`) is reported and never passes for
-harmless.
-
-`analyze_git_range` loads both ends of the range from git, and `analyze_range` carries out the three steps.
+Given a range such as `origin/main..`, `analyze_git_range` loads both ends from git. `analyze_range` has `judgement`
+judge them, and returns what the plan shows: the machines that go, and the findings that the range causes or needs.
 The `plan` command imports only the names in `__all__`.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from typing import cast
 
-from guards.core.model import Pool
+from guards.core.gate.machines.accounting import gate_of
+from guards.core.model import Pool, Snapshot
+from guards.core.verdict import Finding, Level, sort_by_severity
 from guards.core.wording.phrases import format_count, join_truncated
 from guards.judge.findings import summarize_unchecked
 from guards.kube.access import CLUSTER
 from guards.shared.canary import pool_key
+from guards.shared.messages.remedies import Remedy, Risk
+from guards.shared.messages.rules import RuleId
 from workflows.gitops.accounting.accounts import ChangeTracer
-from workflows.gitops.accounting.machines import MachineChanges
 from workflows.gitops.accounting.model import Doubt, FileClassification, GitRange
 from workflows.gitops.appliers.pruning import PruneOutcome
 from workflows.gitops.changes.enforced import (
-    find_gaps_by_cluster,
-    find_gated_clusters,
-    late_gate_notices,
-    read_list_parameter,
     read_run_parameters,
 )
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolGrowth, PoolReduction
-from workflows.gitops.changes.removals import find_pool_growths, find_pool_reductions
-from workflows.gitops.changes.replacements import find_replaced_pools
+from workflows.gitops.changes.removals import find_pool_growths
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
 from workflows.gitops.findings import RULES, Severity, VerifyFinding
 from workflows.gitops.git_range import base_revision_of, find_uncommitted_manifests, leads_backwards, open_git_range
 from workflows.gitops.inputs import may_have_unread_manifests
+from workflows.gitops.judgement import Judgement, judge_commit
+from workflows.gitops.notices import protection
 from workflows.gitops.notices.deleted_pools import emptied_pool_notices
-from workflows.gitops.notices.findings import collect_findings
-from workflows.gitops.notices.gate_changes import new_exemption_notices, report_gate_changes, report_new_exemptions
-from workflows.gitops.notices.missing_templates import MissingTemplate, find_missing_templates
-from workflows.gitops.notices.objections import (
-    ChangesByCluster,
-    PoolNamesByCluster,
-    delayed_worker_notices,
-    distinct_findings,
-    notice_from_verify_finding,
-    removal_notices,
-    version_upgrade_notices,
-)
-from workflows.gitops.notices.protection import with_live_protection_notices
+from workflows.gitops.notices.gate_changes import new_exemption_notices
+from workflows.gitops.notices.missing_templates import MissingTemplate
+from workflows.gitops.notices.objections import ChangesByCluster, delayed_worker_notice
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.repository import settings
-from workflows.gitops.repository.config_files import redirect_to_config_file
 from workflows.gitops.repository.git import CommitUnavailable
 from workflows.gitops.repository.settings import BadSettings
 from workflows.gitops.rules import hosts
 from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.rules.pruned import has_machines
+from workflows.gitops.rules.run_settings import longest_window, window_overhead
 from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
-from workflows.live.insight import Insight, as_finding, sort_by_severity
 from workflows.terminal import shell
 
 __all__ = [
@@ -74,9 +60,12 @@ __all__ = [
     "PoolReduction",
     "RangeAnalysis",
     "analyze_git_range",
-    "delayed_worker_notices",
+    "delayed_worker_notice",
     "emptied_pool_notices",
+    "longest_window",
     "new_exemption_notices",
+    "notice_from_verify_finding",
+    "window_overhead",
     "with_live_protection_notices",
 ]
 
@@ -87,7 +76,7 @@ class RangeAnalysis:
 
     revision_range: str  # as the user typed it, such as `origin/main..`
     rollouts_by_cluster: ChangesByCluster  # the pools whose machines the commits replace
-    notices: tuple[Insight, ...]  # the problems found in the files, most severe first
+    notices: tuple[Finding, ...]  # the problems found in the files, most severe first
     worker_order_by_gated_cluster: dict[ClusterKey, tuple[str, ...]] = field(default_factory=dict)
     """The affected clusters that are gated, each with its order of worker pools (`workerOrder`)."""
     reductions_by_cluster: dict[ClusterKey, list[PoolReduction]] = field(default_factory=dict)
@@ -131,7 +120,7 @@ def analyze_git_range(
     """Compare the manifests at the two ends of `revision_range`, and return the predicted effect on machines.
 
     `helm` is the Helm executable, if charts are to be rendered. `unrelated` are paths that never concern machines.
-    Raises CommitUnavailable, NoPoolsError, Malformed, BadSettings or YamlLimitExceeded.
+    Raises CommitUnavailable, NoPoolsError, BadSettings or YamlLimitExceeded.
     """
     with open_git_range(folder, revision_range, helm, unrelated) as trees:
         if not (_may_have_machines(trees.after) or _may_have_machines(trees.before)):
@@ -188,43 +177,22 @@ def _defines_pools(manifest: Object) -> bool:
 
 def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
     """Predict what the range does to machines from its two loaded trees. `revision_range` is the range as typed."""
-    # Compare only what is deployed, and not, for example, a folder of examples.
-    after = trees.after.with_checked_appliers(reached=True)
-    before = trees.before.with_checked_appliers(reached=True)
-    base_revision = base_revision_of(revision_range)
-
-    # 1. Find the machines that are replaced or deleted.
-    rollouts = find_replaced_pools(after, before)
-    reductions = find_pool_reductions(after, before)
-    host_losses = hosts.find_host_losses(after, before)
-    machine_changes = MachineChanges(
-        after, before, rollouts_by_cluster=rollouts, reductions_by_cluster=reductions, host_losses=host_losses
-    )
-
-    # 2. Check whether the gate holds their pools.
-    coverage = _read_gate_coverage(after, before, clusters={*rollouts, *reductions})
-
-    # 3. Find the changes whose effect is unknown.
-    tracer = _trace_changed_files(trees, machine_changes, base_revision)
-    # This adds a doubt to `tracer` for each removed gate, so it must run before the findings are collected.
-    gate_notices = [*report_gate_changes(after, before, tracer), *report_new_exemptions(after, before)]
-
-    missing_templates = list(find_missing_templates(after, before, rollouts))
-    relevant_findings, unrelated_finding_count = collect_findings(tracer, base_revision, rollouts, missing_templates)
-    notices = _build_notices(relevant_findings, machine_changes, coverage)
-    for cluster, changes in rollouts.items():
-        gate_notices += late_gate_notices(coverage.gaps_after[cluster], coverage.gaps_before[cluster], changes)
+    judgement = judge_commit(trees, base_revision_of(revision_range))
+    tracer, coverage = judgement.tracer, judgement.coverage
+    changes = tracer.machine_changes
+    after, before, rollouts = changes.after, changes.before, changes.rollouts_by_cluster
+    unrelated_finding_count = sum(not each.is_relevant for each in judgement.findings)
 
     return RangeAnalysis(
         revision_range=revision_range,
         rollouts_by_cluster=rollouts,
-        notices=sort_by_severity(map(as_finding, (*notices, *gate_notices))),
+        notices=sort_by_severity(map(notice_from_verify_finding, _findings_of_range(judgement))),
         worker_order_by_gated_cluster=coverage.gated_clusters,
-        reductions_by_cluster=reductions,
+        reductions_by_cluster=changes.reductions_by_cluster,
         growths_by_cluster=find_pool_growths(after, before),
         unevaluated_by_cluster=_doubt_names_by_cluster(tracer.doubts),
         exempt_pools_by_cluster=coverage.exempt_pools,
-        unchecked_templates=_unchecked_templates_by_cluster(missing_templates),
+        unchecked_templates=_unchecked_templates_by_cluster(judgement.missing_templates),
         parameters_by_cluster={cluster: read_run_parameters(after, cluster) for cluster in rollouts},
         not_checked_messages=(
             # Those with a summary can never be checked offline, which the manual says.
@@ -234,58 +202,46 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
         gate_gaps_by_cluster=coverage.all_gaps,
         application_chart_names=tuple(map(shell.escape_non_utf8, sorted(tracer.files_by_application_chart))),
         file_classifications=tuple(tracer.classify_files()),
-        deleted_host_names=_deleted_host_names(host_losses),
+        deleted_host_names=_deleted_host_names(changes.host_losses),
     )
 
 
-@dataclass(frozen=True, slots=True)
-class _GateCoverage:
-    """How the gate covers each cluster that the range affects. A gap is a pool that the gate does not hold."""
-
-    gaps_after: dict[ClusterKey, list[GateGap]]
-    gaps_before: dict[ClusterKey, list[GateGap]]
-    all_gaps: dict[ClusterKey, list[GateGap]]
-    """The gaps at either end of the range. Both count, because the gate and the pools may be applied in any order."""
-    gated_clusters: PoolNamesByCluster
-    """The clusters that are gated at both ends, each with its `workerOrder`."""
-    exempt_pools: PoolNamesByCluster
+def _findings_of_range(judgement: Judgement) -> Iterable[VerifyFinding]:
+    """Return the findings that the range causes or needs. Those that differ only in their place count as one."""
+    distinct: dict[tuple[str, str, str], VerifyFinding] = {}
+    for finding in filter(None, (each.for_range for each in judgement.findings)):
+        # This rule reports the same text for each pool, and the text names them all.
+        subject = "" if finding.rule == "parallel-deployments" else finding.subject
+        distinct.setdefault((finding.rule, subject, finding.description), finding)
+    return distinct.values()
 
 
-def _read_gate_coverage(after: Tree, before: Tree, clusters: set[ClusterKey]) -> _GateCoverage:
-    gaps_after = find_gaps_by_cluster(after, clusters)
-    gaps_before = find_gaps_by_cluster(before, clusters)
-    all_gaps = {cluster: gaps_after[cluster] + gaps_before[cluster] for cluster in gaps_after}
-    return _GateCoverage(
-        gaps_after=gaps_after,
-        gaps_before=gaps_before,
-        all_gaps=all_gaps,
-        gated_clusters=find_gated_clusters(after, before, all_gaps),
-        exempt_pools={cluster: read_list_parameter(after, cluster, "exempt") for cluster in clusters},
+def notice_from_verify_finding(finding: VerifyFinding) -> Finding:
+    """Convert a finding to a notice of the plan, which begins with its file and line."""
+    place = f"{finding.place.path}:{finding.place.line}  " if finding.place.path else ""
+    is_about_file = finding.subject == finding.place.path  # the full sentence would repeat the path
+    text = finding.description if is_about_file else finding.message
+    remedy = Remedy("", finding.run or finding.next_command, Risk.NOTHING)
+    if finding.override_command:
+        remedy = Remedy("", finding.override_command, Risk.DATA)
+    return Finding(
+        cast(RuleId, finding.rule),
+        shell.escape_non_utf8(place + text),
+        remedies=(remedy,) if remedy.action else (),
+        key=shell.escape_non_utf8(f"unchecked {finding.unchecked_object}") if finding.unchecked_object else "",
+        level=Level(finding.severity),
+        impact=finding.impact,
     )
 
 
-def _build_notices(
-    relevant_findings: list[VerifyFinding], changes: MachineChanges, coverage: _GateCoverage
-) -> list[Insight]:
-    """Return the errors and warnings about rule violations, deleted machines and upgrades, in this order."""
-    unique_findings = distinct_findings(
-        relevant_findings, changes.rollouts_by_cluster, gated=coverage.gated_clusters, exempt=coverage.exempt_pools
-    )
-    notices = [
-        notice_from_verify_finding(finding)
-        for finding in redirect_to_config_file(unique_findings, changes.after.document_cache)
-    ]
-
-    notices += removal_notices(
-        changes.after,
-        changes.before,
-        changes.reductions_by_cluster,
-        gaps=coverage.all_gaps,
-        exempt=coverage.exempt_pools,
-    )
-    for cluster, pool_changes in changes.rollouts_by_cluster.items():
-        notices += version_upgrade_notices(pool_changes, gated=cluster in coverage.gated_clusters)
-    return notices
+def with_live_protection_notices(
+    snapshot: Snapshot, reductions: Iterable[PoolReduction], git_notices: Iterable[Finding]
+) -> tuple[Finding, ...]:
+    """Return the notices of a range, with those about `protect` redone if the live RolloutPermit was read."""
+    if not gate_of(snapshot).raw_object:
+        return tuple(git_notices)
+    live_notices = map(notice_from_verify_finding, protection.protection_notices_from_cluster(snapshot, reductions))
+    return (*live_notices, *(notice for notice in git_notices if notice.rule != protection.RULE))
 
 
 def _doubt_names_by_cluster(doubts: Iterable[Doubt]) -> dict[ClusterKey, list[str]]:
@@ -301,26 +257,6 @@ def _unchecked_templates_by_cluster(templates: Iterable[MissingTemplate]) -> dic
         if template.is_new and template.finding.severity is Severity.WARNING:
             by_cluster.setdefault(template.cluster_key, []).append(str(template.reference))
     return by_cluster
-
-
-def _trace_changed_files(trees: GitRange, changes: MachineChanges, base_revision: str) -> ChangeTracer:
-    """Follow each changed file to the objects that it changes, and add a doubt for the hosts that may be lost."""
-    tracer = ChangeTracer(trees, changes)
-    tracer.trace_changes()
-    for loss in changes.host_losses:
-        if loss.prune_outcome is not PruneOutcome.KEPT:
-            finding = hosts.report_host_loss(loss, base_revision)
-            # The tree does not show which machines these hosts have.
-            doubt = Doubt(
-                subject_name=finding.subject,
-                location=finding.place,
-                message=finding.description,
-                changed_files=frozenset(),
-                is_always_reported=True,
-                finding=finding,
-            )
-            tracer.add_doubt(doubt, loss.hosts)
-    return tracer
 
 
 def _deleted_host_names(losses: Iterable[hosts.HostLoss]) -> tuple[str, ...]:

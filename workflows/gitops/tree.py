@@ -8,7 +8,7 @@ one MachineDeployment, and two overlays patch it:
 - `checked_objects` has those of the applied objects that the rules are to report on now.
 
 An *applier* is an Argo CD Application, a Flux object or a folder. It is *deployed* unless it seems to be unused, like a
-sample. `verify` checks the deployed appliers and the others in separate passes, each on a copy from
+sample. The rules check the deployed appliers and the others in separate passes, each on a copy from
 `with_checked_appliers`. That way, a template in an unused folder cannot satisfy a reference from a deployed pool.
 """
 
@@ -31,6 +31,7 @@ from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object, group_pairs, objects_in
 from workflows.gitops.repository.config_files import ClusterEntry, find_cluster_entries
 from workflows.gitops.repository.documents import DocumentCache
+from workflows.gitops.repository.files import FilteredFiles
 
 BUILD_OPTIONS_KEY = "kustomize.buildOptions"
 CLUSTERCTL_VARIABLE = "${"
@@ -170,6 +171,12 @@ class Tree:
     def used_files(self) -> set[str]:
         """Return the files that any applier reads."""
         return set(chain.from_iterable(applier.file_paths for applier in self.appliers))
+
+    @property
+    def excluded_paths(self) -> set[str]:
+        """Return the files that the user has excluded."""
+        files = self.document_cache.file_reader
+        return files.excluded_paths if isinstance(files, FilteredFiles) else set()
 
     @cached_property
     def used_real_paths(self) -> set[str]:

@@ -50,6 +50,7 @@ def verify(
     """Validate a GitOps repository: sync order, rollout strategies, references, locking, triggers, Secrets and changes.
 
     Works offline. Runs git, talosctl and kustomize from PATH, and helm with --helm. Findings name the file and line.
+    Fails wherever `plan --git` is not feasible, and if rollout.yaml is not exported.
     Changes count from the merge base with the default branch; if there are none, the last commit is checked.
     Exits with code 3 on errors, 0 if there are only warnings, and 2 if there is nothing to verify.
     """

@@ -49,16 +49,23 @@ def format_summary(report: VerifyReport) -> str:
     return ", ".join(parts)
 
 
+def _explain(finding: VerifyFinding, text: str) -> str:
+    """Add the impact. An override is never the next command, because it wipes machines."""
+    if not finding.impact:
+        return text
+    return f"{text}. {finding.impact.removesuffix('.')} {finding.override_command}".rstrip()
+
+
 def _format_table_entry(finding: VerifyFinding) -> str:
     where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
     heading = f"{_LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}"
-    return f"{heading}\n  {escape_unprintable(finding.message)}\n  next: {finding.next_command}"
+    return f"{heading}\n  {escape_unprintable(_explain(finding, finding.message))}\n  next: {finding.next_command}"
 
 
 def _format_annotation(finding: VerifyFinding) -> str:
     """Format a finding as a GitHub Actions workflow command, which Forgejo and Gitea also read."""
     file = _percent_encode(_to_valid_utf8(finding.place.path), separators=":,")
-    message = _percent_encode(f"{escape_unprintable(finding.message)}. Next: {finding.next_command}")
+    message = _percent_encode(f"{escape_unprintable(_explain(finding, finding.message))}. Next: {finding.next_command}")
     return f"::{finding.severity} file={file},line={finding.place.line},title={finding.rule}::{message}"
 
 
@@ -89,7 +96,7 @@ def _to_json_document(report: VerifyReport) -> dict[str, Any]:
                 "file": _to_valid_utf8(finding.place.path),
                 "line": finding.place.line,
                 "object": finding.subject,
-                "text": finding.description,
+                "text": _explain(finding, finding.description),
                 "next": finding.next_command,
             }
             for finding in report.findings
@@ -131,6 +138,6 @@ def _sarif_result(finding: VerifyFinding, rule_ids: list[str]) -> dict[str, Any]
         "ruleId": finding.rule,
         "ruleIndex": rule_ids.index(finding.rule),
         "level": str(finding.severity),
-        "message": {"text": f"{finding.message}. Next: {finding.next_command}"},
+        "message": {"text": f"{_explain(finding, finding.message)}. Next: {finding.next_command}"},
         "locations": [{"physicalLocation": location}],
     }

@@ -11,7 +11,8 @@ from _pytest.mark import ParameterSet
 from tests.support.verify.layout import LAYOUTS
 from tests.support.verify.trees import committed
 from workflows.gitops.findings import RULES, VerifyFinding
-from workflows.gitops.verification import NOT_APPLIED_SUFFIX, verify_folder
+from workflows.gitops.judgement import NOT_APPLIED_SUFFIX
+from workflows.gitops.verification import verify_folder
 
 OF_ANY_LAYOUT = {
     "minor-skip",
@@ -25,10 +26,10 @@ OF_ANY_LAYOUT = {
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
 OF_A_REMOVAL = {"teardown"}
 """A variant only changes lines. test_teardown.py covers this rule."""
-OF_THE_CONFIG_FILE = {"cluster-name", "export", "gate", "safeguard"}
+OF_THE_CONFIG_FILE = {"cluster-name", "export", "gate", "no-window", "protect", "safeguard", "storage-setup"}
 """The layouts have none. 
 
-test_uncovered.py, test_exported.py, holding/test_gaps.py and install/test_every_key.py cover these rules.
+test_uncovered.py, test_exported.py, test_one_judge.py and holding/test_gaps.py cover these rules.
 """
 
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from guards.shared.located import SourceLocation, YamlNode
-from workflows.gitops.accounting.fields import has_same_content, locate_first_edit, plain_value_at, walk_leaves
+from workflows.gitops.accounting.fields import locate_first_edit, plain_value_at, walk_leaves
 from workflows.gitops.accounting.model import Doubt, FileClassification, FileStatus, GitRange
 from workflows.gitops.clusters.references import BOOTSTRAP_REF_PATH, list_references
 from workflows.gitops.findings import Severity, VerifyFinding, make_warning
@@ -27,7 +27,7 @@ from workflows.gitops.tree import Tree
 
 
 def classify_config_files(git_range: GitRange) -> Iterator[FileClassification | Doubt | VerifyFinding]:
-    """Yield a status for each changed input of `export`, and a doubt or warning if the export is out of date."""
+    """Yield a status for each changed input of `export`, and a doubt if a change of machines is not exported."""
     documents = *git_range.after.documents, *git_range.before.documents
     config_paths = {document.place.path for document in documents if _is_config(document)}
     for path in sorted(config_paths):
@@ -76,12 +76,6 @@ def _classify_config_file(git_range: GitRange, path: str) -> Iterator[FileClassi
             is_always_reported=True,
             finding=finding,
         )
-    elif not has_same_content(config, old_config):  # any other setting replaces no machine, so only warn
-        is_exported = any(is_generated(git_range.after.document_cache, file) for file in git_range.changed_files)
-        if not is_exported:
-            message = "has changed, but the exported manifests have not"
-            place = locate_first_edit(config, old_config)
-            yield make_warning("unread", path, place, message, next=export_command(path))
 
 
 def _read_config(tree: Tree, path: str) -> YamlNode:

@@ -7,14 +7,16 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
+from guards.shared.located import SourceLocation
 from workflows.gitops.changes.focus import split_by_cluster
 from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters.exempt import find_run_parameters
+from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.rules.gate import find_gate_coverage_gaps, is_gated
+from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
-from workflows.live.insight import Insight, Level
 
 
 def find_gated_clusters(
@@ -43,8 +45,8 @@ def find_gaps_by_cluster(tree: Tree, cluster_keys: Collection[ClusterKey]) -> di
 
 
 def late_gate_notices(
-    gaps_after: list[GateGap], gaps_before: list[GateGap], changes: Iterable[PoolChange]
-) -> Iterator[Insight]:
+    tree: Tree, gaps_after: list[GateGap], gaps_before: list[GateGap], changes: Iterable[PoolChange]
+) -> Iterator[VerifyFinding]:
     """Warn of a pool that the range changes while it ends its exemption. `new_gates` rejects any other late gate.
 
     GitOps may apply the pool's new spec before the gate's, and the pool then rolls out without permits.
@@ -55,7 +57,16 @@ def late_gate_notices(
         pool_key = (gap.pool.kind, gap.pool.name)
         if pool_key in changed_pools and pool_key not in still_ungated_pools and not gap.contradicts_config:
             impact = "Its change may be applied first. Sync the gate's change in an earlier commit."
-            yield Insight(level=Level.WARNING, rule="gate", what=f"Until this range is applied, {gap}", impact=impact)
+            place = locate_pool(tree, gap.pool.name)
+            yield make_notice(Severity.WARNING, "gate", place, f"Until this range is applied, {gap}", impact=impact)
+
+
+def locate_pool(tree: Tree, name: str) -> SourceLocation:
+    """Return where a pool or a Cluster is defined. A pool of a topology is defined in the Cluster that its name has."""
+    manifests = [manifest for _, manifest in tree.checked_objects if has_machines(manifest)]
+    named = [manifest for manifest in manifests if manifest.name == name]
+    named += [manifest for manifest in manifests if manifest.is_kind(CLUSTER) and name.startswith(manifest.name)]
+    return (named or manifests)[0].place() if manifests else SourceLocation(tree.folder, 1)
 
 
 def clusters_with_gate(tree: Tree) -> set[ClusterKey]:

@@ -1,6 +1,6 @@
 """Select the manifests in a git repository that one cluster's rollout depends on.
 
-`plan` validates only those. Problems in all other manifests are left for `verify` to report.
+An old problem prevents a rollout only if it is in one of those.
 """
 
 from collections.abc import Iterable, Iterator

@@ -5,6 +5,8 @@ from dataclasses import dataclass, field
 from guards.core.model import Pool
 from guards.judge.successor import Successor
 from guards.parameters import Scope
+from guards.shared.located import SourceLocation
+from workflows.gitops.findings import NO_PLACE
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -76,6 +78,8 @@ class PoolReduction:
     """True if the pool is defined in a Cluster's `spec.topology`, so that the live object has a generated name."""
     is_teardown: bool = False
     """True if the pool goes with its Namespace or a CRD, or together with its protection. See `rules.teardown`."""
+    has_odd_size: bool = False  # whether the provider rejects an even number of machines
+    place: SourceLocation = field(default=NO_PLACE, compare=False)  # of the new size, or else of the old manifest
 
     @property
     def deleted_count(self) -> int | None:

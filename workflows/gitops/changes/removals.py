@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
-from guards.shared.located import YamlNode
+from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
@@ -28,6 +28,7 @@ from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.changes.standalone_machines import is_control_plane_machine
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_all_objects, pair_with_base_objects
+from workflows.gitops.edits.kubeadm_webhooks import needs_odd_replicas
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pruned
 from workflows.gitops.rules.teardown import find_teardowns
@@ -44,6 +45,7 @@ class _DeclaredPool(NamedTuple):
     name: str
     scope: Scope
     replicas: int | None  # None if the manifest does not determine the number
+    place: SourceLocation
 
     def deletion(self, reason: str) -> PoolReduction:
         return replace(self.reduction(remaining_count=0, reason=reason), deletes_pool=True)
@@ -57,6 +59,7 @@ class _DeclaredPool(NamedTuple):
             machine_count=self.replicas,
             remaining_count=remaining_count,
             reason=reason,
+            place=self.place,
         )
 
 
@@ -117,14 +120,16 @@ def _scale_downs(after: Tree, before: Tree) -> Iterator[tuple[ClusterKey, PoolRe
 def _scale_down(manifest: Object, new: _DeclaredPool | None, old: _DeclaredPool) -> PoolReduction | None:
     """Compare the two sizes of a pool. Return None unless it is known to shrink."""
     if new is None:
-        return old.deletion(f"removed from the topology of Cluster {manifest.name}")
+        deletion = old.deletion(f"removed from the topology of Cluster {manifest.name}")
+        return replace(deletion, place=manifest.place(*topology.TOPOLOGY_PATH, "workers"))
 
     remaining_count = new.replicas
     if remaining_count is None:  # Cluster API then keeps the current number, up to the autoscaler's maximum
         remaining_count = _parse_count(_autoscaler_maximum(manifest))
     if old.replicas is None or remaining_count is None or remaining_count >= old.replicas:
         return None
-    return old.reduction(remaining_count=remaining_count, reason=f"replicas {old.replicas} → {remaining_count}")
+    reduction = old.reduction(remaining_count=remaining_count, reason=f"replicas {old.replicas} → {remaining_count}")
+    return replace(reduction, place=new.place, has_odd_size=needs_odd_replicas(manifest))
 
 
 def _dropped_pools(
@@ -213,7 +218,8 @@ def _declared_pools(manifest: Object) -> _PoolsByKey:
     scope = Scope.CONTROL_PLANE if is_control_plane else Scope.WORKERS
     default = None if _autoscaler_maximum(manifest) else _DEFAULT_REPLICAS
     replicas = _parse_count(manifest.root.at("spec", "replicas"), default)
-    return {(manifest.kind, manifest.name): _DeclaredPool(manifest.kind, manifest.name, scope, replicas)}
+    pool = _DeclaredPool(manifest.kind, manifest.name, scope, replicas, manifest.place("spec", "replicas"))
+    return {(pool.kind, pool.name): pool}
 
 
 def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
@@ -221,11 +227,12 @@ def _topology_pools(cluster: Object) -> Iterator[_DeclaredPool]:
     if not spec:
         return
     replicas = _parse_count(spec.at("controlPlane", "replicas"))
-    yield _DeclaredPool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas)
+    place = cluster.place(*topology.TOPOLOGY_PATH, "controlPlane", "replicas")
+    yield _DeclaredPool("ControlPlane", f"{cluster.name}-control-plane", Scope.CONTROL_PLANE, replicas, place)
     for kind, field in ((MACHINE_DEPLOYMENT.name, "machineDeployments"), ("MachinePool", "machinePools")):
         for entry in spec.items("workers", field):
             name = f"{cluster.name}-{entry.text('name')}"
-            yield _DeclaredPool(kind, name, Scope.WORKERS, replicas=_parse_count(entry.at("replicas")))
+            yield _DeclaredPool(kind, name, Scope.WORKERS, _parse_count(entry.at("replicas")), entry.place)
 
 
 def _autoscaler_maximum(manifest: Object) -> YamlNode | None:

@@ -10,10 +10,10 @@ from guards.parameters import Scope
 from guards.shared.naming import CONTROL_PLANE_LABEL
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
-from workflows.live.insight import Insight, Level
 
 MACHINE_KIND = "Machine"
 MIN_ETCD_MEMBERS = 3  # the smallest etcd cluster that survives the loss of a member
@@ -25,7 +25,9 @@ def is_control_plane_machine(item: Object) -> bool:
     return CONTROL_PLANE_LABEL in item.root.entries("metadata", "labels")
 
 
-def lost_etcd_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence[PoolReduction]]) -> Iterator[Insight]:
+def lost_etcd_member_notices(
+    after: Tree, removals: Mapping[ClusterKey, Sequence[PoolReduction]]
+) -> Iterator[VerifyFinding]:
     """Report each cluster in which the commits delete control-plane Machines that no controller manages.
 
     It is a warning if one Machine is deleted and at least three remain, and otherwise an error. Nothing is reported if
@@ -33,17 +35,18 @@ def lost_etcd_member_notices(after: Tree, removals: Mapping[ClusterKey, Sequence
     """
     members = _count_members(after)
     for cluster_key in sorted(removals.keys() & members.keys()):
-        deleted = [removal.name for removal in removals[cluster_key] if _deletes_a_member(removal)]
+        deleted = [removal for removal in removals[cluster_key] if _deletes_a_member(removal)]
         if not deleted:
             continue
 
-        names = join_truncated(deleted)
+        names = join_truncated(removal.name for removal in deleted)
         remaining = members[cluster_key]
         risks_quorum = len(deleted) > 1 or remaining < MIN_ETCD_MEMBERS
-        yield Insight(
-            level=Level.ERROR if risks_quorum else Level.WARNING,
-            rule="control-plane-size",
-            what=f"Control-plane Machine {names}: deleted without a permit, and {remaining} would remain",
+        yield make_notice(
+            Severity.ERROR if risks_quorum else Severity.WARNING,
+            "control-plane-size",
+            deleted[0].place,
+            f"Control-plane Machine {names}: deleted without a permit, and {remaining} would remain",
             impact="Delete one per commit, keep 3 or more, and remove its etcd member yourself.",
         )
 

@@ -112,14 +112,20 @@ def _check_exclusive_fields(config: KubeadmConfigSpec, root: FieldPath) -> Itera
                 yield AdmissionViolation((*root, *path), f"must not have both {field} and {alternative}")
 
 
+def needs_odd_replicas(pool: Object) -> bool:
+    """Return whether the pool is a kubeadm control plane that runs its own etcd."""
+    if pool.kind != "KubeadmControlPlane" or not pool.control_plane_adapter:
+        return False
+    return not value_at(stored_kubeadm_config(pool), CLUSTER_CONFIG, "etcd", "external")
+
+
 def check_kubeadm_control_plane(control_plane: Object) -> Iterator[AdmissionViolation]:
     assert control_plane.control_plane_adapter
     config = stored_kubeadm_config(control_plane)
 
     replicas = value_at(control_plane.plain_data, "spec", "replicas")
-    runs_etcd = not value_at(config, CLUSTER_CONFIG, "etcd", "external")
     if type(replicas) is int:
-        has_even_etcd_members = runs_etcd and replicas % 2 == 0
+        has_even_etcd_members = needs_odd_replicas(control_plane) and replicas % 2 == 0
         if replicas < 1 or has_even_etcd_members:
             yield AdmissionViolation(("spec", "replicas"), "must be positive, and odd unless etcd is external")
 

@@ -1,6 +1,6 @@
-"""Decide which errors, warnings and notes the plan of a git range shows.
+"""Decide what each finding means for a git range, and judge the machines that it deletes.
 
-Start at `findings`, which keeps the findings of `verify` that the range has `caused`, that stand in the way of a pool
-that is `rolling` out, or that concern a build of `relevance`. `objections` gives each its level in the plan.
-`protection` predicts what `protect` rejects.
+Start at `findings`, which marks the findings that the range has `caused`, that stand in the way of a pool that is
+`rolling` out, or that concern a build of `relevance`. `unrelated` lowers the errors about other applications.
+`objections` judges removals and upgrades, and `protection` predicts what `protect` rejects.
 """

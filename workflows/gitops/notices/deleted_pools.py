@@ -6,11 +6,11 @@ from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND
+from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.rules import teardown
-from workflows.live.insight import Insight, Level
 
 
-def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[Insight]:
+def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -> Iterator[VerifyFinding]:
     """Yield an error for the pools that are deleted as a whole."""
     for cluster_key in sorted(reductions):
         by_reason: dict[str, list[PoolReduction]] = {}
@@ -24,23 +24,25 @@ def deleted_pool_notices(reductions: Mapping[ClusterKey, list[PoolReduction]]) -
 
         for deleted_pools in by_reason.values():
             pools = join_truncated(f"{reduction.kind} {reduction.name}" for reduction in deleted_pools)
-            yield Insight(
-                level=Level.ERROR,
-                rule=teardown.RULE,
-                what=f"{pools}: the whole pool is deleted at once, and nothing holds that",
+            yield make_notice(
+                Severity.ERROR,
+                teardown.RULE,
+                deleted_pools[0].place,
+                f"{pools}: the whole pool is deleted at once, and nothing holds that",
                 impact=f"{advice_to_keep_pool(deleted_pools[0])}.",
             )
 
 
-def emptied_pool_notices(reductions: Iterable[PoolReduction]) -> Iterator[Insight]:
+def emptied_pool_notices(reductions: Iterable[PoolReduction]) -> Iterator[VerifyFinding]:
     """Warn of each worker pool that stays, but loses all its machines. For a control plane, that is an error."""
     for reduction in reductions:
         is_emptied = reduction.remaining_count == 0 and not reduction.deletes_pool
         if is_emptied and reduction.scope is Scope.WORKERS:
-            yield Insight(
-                level=Level.WARNING,
-                rule=teardown.RULE,
-                what=f"{reduction.kind} {reduction.name} is scaled to zero",
+            yield make_notice(
+                Severity.WARNING,
+                teardown.RULE,
+                reduction.place,
+                f"{reduction.kind} {reduction.name} is scaled to zero",
                 impact="All its machines are deleted and none returns, so data that only they have is lost.",
             )
 

@@ -1,33 +1,48 @@
-"""Collect the findings about a git range, and keep those that it causes or needs.
+"""Collect the findings about the repository after a git range, and mark those that the range causes or needs.
 
-A repository may have many old problems, and the plan of a pull request should not list them all. A finding is shown if
-the range introduces it, or if it stands in the way of a rollout that the range starts. The others are only counted. A
-`CandidateFinding` is a finding together with that decision.
+A repository may have many old problems. `verify` lists them all, but the plan of a pull request should not. A finding
+is *relevant* if the range introduces it, or if it stands in the way of a rollout that the range starts.
 
 `collect_findings` gets the `ChangeTracer`, which has the trees at both ends of the range, the objects that differ, and
-the changes of unknown effect (doubts). It gathers candidates in this order:
+the changes of unknown effect (doubts). A finding is relevant if one of its sources says so:
 
-1. Problems of the repository as a whole (`_tree_candidates`).
-2. Findings of the rules that compare both commits (`_change_candidates`).
-3. Findings about the pools that roll out (`verify_rollouts`).
-4. Any other finding that the earlier commit did not have (`_new_candidates`).
+1. The doubts.
+2. Problems of the repository as a whole (`_tree_candidates`).
+3. Findings of the rules that compare both commits (`_change_candidates`).
+4. Findings about the pools that roll out (`verify_rollouts`).
+5. Any other finding that the earlier commit did not have (`find_new_findings`).
+6. Every finding of every rule, none of which is relevant for that alone.
 """
 
+import os
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from workflows.gitops.accounting.accounts import ChangeTracer
+from workflows.gitops.accounting.fields import has_same_content, locate_first_edit
 from workflows.gitops.accounting.warnings import doubts_to_warnings
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.changes.new_gates import check_gate_comes_first
 from workflows.gitops.findings import Severity, VerifyFinding
-from workflows.gitops.notices.caused import find_new_findings, fingerprint
+from workflows.gitops.notices.caused import FindingsByRule, find_new_findings
 from workflows.gitops.notices.missing_templates import MissingTemplate
 from workflows.gitops.notices.no_effect import find_ineffective_edits
 from workflows.gitops.notices.relevance import classify_build_problems
 from workflows.gitops.notices.rolling import CandidateFinding, verify_rollouts
-from workflows.gitops.rules import appliers, config_file, gate, provider_releases, pruned, spelling, synced_gate
+from workflows.gitops.notices.unrelated import lower_unrelated_errors
+from workflows.gitops.objects import group_pairs
+from workflows.gitops.repository.config_files import CONFIG_FILE
+from workflows.gitops.rules import (
+    appliers,
+    config_file,
+    exported,
+    gate,
+    provider_releases,
+    pruned,
+    spelling,
+    synced_gate,
+)
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, check_build_errors
 from workflows.gitops.tree import Tree
 
@@ -35,32 +50,53 @@ ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
 def collect_findings(
-    tracer: ChangeTracer, base_revision: str, rollouts: ChangesByCluster, missing_templates: list[MissingTemplate]
-) -> tuple[list[VerifyFinding], int]:
-    """Return the findings that concern the range, and the number of findings that are left out.
-
-    `rollouts` has the pools whose machines the range replaces. `base_revision` is the start of the range.
-    """
+    tracer: ChangeTracer, base_revision: str, findings_by_rule: FindingsByRule, missing_templates: list[MissingTemplate]
+) -> list[CandidateFinding]:
+    """Return each finding once. `findings_by_rule` has those of the rules that read only the later commit."""
     after = tracer.machine_changes.after
     before = tracer.machine_changes.before
-    tree_candidates = list(_tree_candidates(tracer, rollouts))
-    change_candidates = _change_candidates(after, before, base_revision, rollouts, missing_templates)
-    candidates = [*tree_candidates, *change_candidates]
+    rollouts = tracer.machine_changes.rollouts_by_cluster
+    tree_candidates = list(_tree_candidates(tracer, base_revision, findings_by_rule))
+    candidates = [*_doubt_candidates(tracer, base_revision, tree_candidates), *tree_candidates]
 
-    verify_candidates = list(verify_rollouts(after, rollouts))
-    verify_candidates += _new_candidates(after, before, candidates + verify_candidates)
-    candidates += _drop_template_duplicates(verify_candidates, missing_templates)
+    rule_candidates = list(verify_rollouts(after, rollouts))
+    if tracer.git_range.changed_files:
+        candidates += _change_candidates(after, before, base_revision, rollouts, missing_templates)
+        # `classify_build_problems` has decided which build errors prevent the range.
+        build_findings = set(findings_by_rule[check_build_errors])
+        for finding in find_new_findings(findings_by_rule, after, before):
+            rule_candidates.append(CandidateFinding(finding, is_relevant=True, is_tolerated=finding in build_findings))
+    for findings in findings_by_rule.values():
+        rule_candidates += [CandidateFinding(finding, is_relevant=False) for finding in findings]
+    candidates += _drop_template_duplicates(rule_candidates, missing_templates)
 
-    # A doubt needs no warning if a finding at its place gives the cause. The rule `unread` only repeats the doubt.
-    explained_places = {finding.place for finding in _relevant_findings(tree_candidates) if finding.rule != "unread"}
-    doubts = [doubt for doubt in tracer.doubts if doubt.location not in explained_places]
-    shown = list(doubts_to_warnings(doubts, base_revision))
-    shown += tracer.findings
-    shown += _relevant_findings(candidates)
+    needed = {each.finding for each in tree_candidates if each.is_relevant}
+    needed.update(findings_by_rule[config_file.check_config_loads])
+    return list(lower_unrelated_errors(_merge(candidates), needed, after, before))
 
-    candidate_keys = {_finding_key(candidate.finding) for candidate in candidates}
-    shown_keys = {_finding_key(finding) for finding in shown}
-    return shown, len(candidate_keys - shown_keys)
+
+def _merge(candidates: list[CandidateFinding]) -> list[CandidateFinding]:
+    """Return each finding once, at the worst of its levels. A base has the same one in each overlay that uses it."""
+    merged = []
+    relevant_first = sorted(candidates, key=lambda candidate: not candidate.is_relevant)
+    for same in group_pairs((_finding_key(each.finding), each) for each in relevant_first).values():
+        errors = [each for each in same if each.finding.severity is Severity.ERROR]
+        prevents_range = any(each.is_relevant and not each.is_tolerated for each in errors)
+        merged.append(CandidateFinding((errors or same)[0].finding, same[0].is_relevant, not prevents_range))
+    return merged
+
+
+def _doubt_candidates(
+    tracer: ChangeTracer, base_revision: str, tree_candidates: list[CandidateFinding]
+) -> Iterator[CandidateFinding]:
+    """Yield a warning for each doubt, unless a finding gives its cause. The rule `unread` only repeats a doubt."""
+    causes = [each.finding for each in tree_candidates if each.is_relevant and each.finding.rule != "unread"]
+    places = {finding.place for finding in causes}
+    unexported_configs = {finding.place.path for finding in causes if finding.rule == exported.RULE}
+    doubts = [each for each in tracer.doubts if each.location not in places]
+    doubts = [each for each in doubts if each.subject_name not in unexported_configs]
+    for finding in (*doubts_to_warnings(doubts, base_revision), *tracer.findings):
+        yield CandidateFinding(finding, is_relevant=True)
 
 
 def _drop_template_duplicates(
@@ -75,27 +111,43 @@ def _drop_template_duplicates(
         yield candidate
 
 
-def _tree_candidates(tracer: ChangeTracer, rollouts: ChangesByCluster) -> Iterator[CandidateFinding]:
+def _tree_candidates(
+    tracer: ChangeTracer, base_revision: str, findings_by_rule: FindingsByRule
+) -> Iterator[CandidateFinding]:
     """Yield the problems of the repository as a whole, such as broken builds and pools without a gate."""
     after = tracer.machine_changes.after
     before = tracer.machine_changes.before
+    rollouts = tracer.machine_changes.rollouts_by_cluster
     yield from classify_build_problems(tracer, after, before, _rolling_appliers(after, rollouts))
 
     changed_objects = {str(difference.latest_object) for difference in tracer.differences}
-    for finding in appliers.check_unlisted_manifests(after):
-        if finding.subject in changed_objects:
-            yield CandidateFinding(finding, is_relevant=True)
-    for finding in spelling.check_spelling(after):
-        yield CandidateFinding(finding, is_relevant=finding.subject in changed_objects)
+    for rule in (appliers.check_unlisted_manifests, spelling.check_spelling):
+        for finding in findings_by_rule[rule]:
+            yield CandidateFinding(finding, is_relevant=finding.subject in changed_objects)
 
     # If the config file misspells a cluster's name, that cluster has no gate, and any rollout may be the one affected.
     # So may any rollout be affected by a release of its provider that is not known.
-    for finding in (*config_file.check_cluster_names(after), *provider_releases.check_known_releases(after)):
-        yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
+    for rule in (config_file.check_cluster_names, provider_releases.check_known_releases):
+        for finding in findings_by_rule[rule]:
+            yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 
-    # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
-    for finding in (*gate.check_gate_coverage(after), *synced_gate.check_gate_is_synced(after)):
-        yield CandidateFinding(finding, is_relevant=True)
+    # A missing gate and a stale export always count. If they counted only once a pool changes, that could be too late.
+    for rule in (gate.check_gate_coverage, synced_gate.check_gate_is_synced):
+        for finding in findings_by_rule[rule]:
+            yield CandidateFinding(finding, is_relevant=True)
+    for finding in exported.check_exports(after, before if base_revision else None):
+        yield CandidateFinding(_at_first_edit(finding, after, before), is_relevant=True)
+
+
+def _at_first_edit(finding: VerifyFinding, after: Tree, before: Tree) -> VerifyFinding:
+    """Move a finding about a config file as a whole to the first line that the range has edited."""
+    path = finding.place.path
+    if os.path.basename(path) != CONFIG_FILE:
+        return finding
+    new, old = (tree.document_cache.read_documents(path) for tree in (after, before))
+    if new and old and finding.place == new[0].place and not has_same_content(new[0], old[0]):
+        return replace(finding, place=locate_first_edit(new[0], old[0]))
+    return finding
 
 
 def _rolling_appliers(tree: Tree, rollouts: ChangesByCluster) -> set[Applier]:
@@ -118,29 +170,14 @@ def _change_candidates(
 ) -> Iterator[CandidateFinding]:
     """Yield the findings that come from comparing the two commits."""
     for rule in (*CHANGE_RULES, check_gate_comes_first):
-        if rule is pruned.check_pruned_pools:
-            continue  # the plan already lists pruned pools among its removals
         for finding in rule(after, before, base_revision):
-            yield CandidateFinding(finding, is_relevant=True)
+            # The plan lists a pruned pool among its removals.
+            yield CandidateFinding(finding, is_relevant=rule is not pruned.check_pruned_pools)
     for template in missing_templates:
         is_relevant = template.is_new or _is_needed(template, rollouts)
         yield CandidateFinding(template.finding, is_relevant)
     for finding in find_ineffective_edits(after, before, rollouts):
         yield CandidateFinding(finding, is_relevant=True)
-
-
-def _new_candidates(after: Tree, before: Tree, candidates: list[CandidateFinding]) -> Iterator[CandidateFinding]:
-    """Yield the new findings that are not shown already."""
-    shown = {_finding_key(finding) for finding in _relevant_findings(candidates)}
-    build_findings = set(check_build_errors(after))
-    for finding in find_new_findings(after, before):
-        if _finding_key(finding) in shown:
-            continue
-        if finding in build_findings:
-            # `classify_build_problems` has already kept the build errors that can affect a machine. This one cannot.
-            yield CandidateFinding(replace(finding, severity=Severity.WARNING), is_relevant=True)
-        else:
-            yield CandidateFinding(finding, is_relevant=True)
 
 
 def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:
@@ -151,9 +188,5 @@ def _is_needed(template: MissingTemplate, rollouts: ChangesByCluster) -> bool:
     return any(change.pool.name == referrer.name for change in rollouts.get(template.cluster_key, ()))
 
 
-def _relevant_findings(candidates: list[CandidateFinding]) -> list[VerifyFinding]:
-    return [candidate.finding for candidate in candidates if candidate.is_relevant]
-
-
 def _finding_key(finding: VerifyFinding) -> Hashable:
-    return fingerprint(finding), finding.place
+    return finding.rule, finding.place, finding.subject, finding.description

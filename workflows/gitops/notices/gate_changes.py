@@ -8,15 +8,16 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from guards.shared.located import SourceLocation
 from guards.shared.naming import permit_name
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.model import Doubt
-from workflows.gitops.changes.enforced import clusters_with_gate, read_list_parameter, read_run_parameters
+from workflows.gitops.changes.enforced import clusters_with_gate, locate_pool, read_list_parameter, read_run_parameters
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
+from workflows.gitops.findings import NO_PLACE, Severity, VerifyFinding, make_notice
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import bound_permit_name, explain_inactive_binding
 from workflows.gitops.tree import Tree
-from workflows.live.insight import Insight, Level
 
 RULE = "gate"
 _PERMIT_NAME_PREFIX = permit_name("")
@@ -27,21 +28,23 @@ class _GateKey(NamedTuple):
     cluster: str
 
 
-def report_gate_changes(after: Tree, before: Tree, tracer: ChangeTracer) -> Iterator[Insight]:
+def report_gate_changes(after: Tree, before: Tree, tracer: ChangeTracer) -> Iterator[VerifyFinding]:
     """Yield a notice for each new gate, and record each removed gate in `tracer` as a change of unknown effect.
 
     The removed gate may be holding outdated machines right now, which the files do not show.
     """
     # Gates are counted, because several management clusters can each have a cluster of the same name.
-    new_counts = Counter(gate for gate, _ in _active_gates(after))
+    new_gates = list(_active_gates(after))
+    new_counts = Counter(gate for gate, _ in new_gates)
     old_gates = list(_active_gates(before))
     old_counts = Counter(gate for gate, _ in old_gates)
 
     for gate in new_counts - old_counts:
-        yield Insight(
-            level=Level.INFO,
-            rule=RULE,
-            what=f"This range installs the gate of {gate.cluster}",
+        yield make_notice(
+            Severity.INFO,
+            RULE,
+            dict(new_gates)[gate][0].place(),
+            f"This range installs the gate of {gate.cluster}",
             impact="It may be applied last, so it is not counted on for the changes of this range.",
         )
 
@@ -61,23 +64,26 @@ def report_gate_changes(after: Tree, before: Tree, tracer: ChangeTracer) -> Iter
             tracer.add_doubt(doubt, parts)
 
 
-def report_new_exemptions(after: Tree, before: Tree) -> Iterator[Insight]:
+def report_new_exemptions(after: Tree, before: Tree) -> Iterator[VerifyFinding]:
     """Warn of each pool that the range exempts from a gate that held it before."""
     for cluster in sorted(clusters_with_gate(before)):
         if not read_run_parameters(before, cluster):
             continue  # which pools were exempt is unknown
         old, new = (read_list_parameter(tree, cluster, "exempt") for tree in (before, after))
-        yield from new_exemption_notices(cluster.cluster_name, old, new)
+        yield from new_exemption_notices(cluster.cluster_name, old, new, locate_pool(after, cluster.cluster_name))
 
 
-def new_exemption_notices(cluster_name: str, old: Collection[str], new: Iterable[str]) -> Iterator[Insight]:
+def new_exemption_notices(
+    cluster_name: str, old: Collection[str], new: Iterable[str], place: SourceLocation = NO_PLACE
+) -> Iterator[VerifyFinding]:
     """Warn of each pool that is among the `new` exempt pools, but not the `old` ones."""
     for pool in new:
         if pool not in old:
-            yield Insight(
-                level=Level.WARNING,
-                rule=RULE,
-                what=f"{cluster_name}: {pool} becomes exempt from the gate",
+            yield make_notice(
+                Severity.WARNING,
+                RULE,
+                place,
+                f"{cluster_name}: {pool} becomes exempt from the gate",
                 impact="Cluster API then replaces its machines without permits, checks or hooks, including any that "
                 "the gate holds now.",
             )

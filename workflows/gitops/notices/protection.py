@@ -1,19 +1,19 @@
 """Prediction of which pool deletions and scale-downs in a commit `protect` would reject or hold.
 
-With `protect: true`, admission policies reject the deletion of a pool that has machines, and a scale-down by more than
-the budget. With `protect: strict`, they also reject the deletion of the Cluster, and a scale-down of workers can be
-held until a run permits it. The policies read their limits from the labels and annotations of the RolloutPermit, and so
-does this module.
+With `protect: true`, admission policies reject the deletion of a Cluster or of a pool that has machines, and a
+scale-down by more than the budget. A scale-down of workers can also be held until a run permits it. The policies read
+their limits from the labels and annotations of the RolloutPermit, and so does this module. A permit without
+`SCALE_DOWN_STEP_LABEL` neither holds scale-downs nor protects the Cluster.
 
-`plan` first calls `protection_notices_from_git`. If it also reads the cluster, `with_live_protection_notices`
+A commit is judged by `protection_notices_from_git`. If `plan` also reads the cluster, `protection_notices_from_cluster`
 replaces those notices with ones that know the real machine counts and the operator's overrides. Both use
 `_predict_notices`, which tries these cases in order for each *reduction*, a pool that is scaled down or deleted:
 
 1. The pool goes with its Namespace, its CRD or the policy. Nothing can protect it, so there is no notice.
-2. The pool goes with its Cluster. Only `strict` rejects that, with one error for the whole Cluster.
+2. The pool goes with its Cluster. That is rejected with one error for the whole Cluster.
 3. The pool is exempt, or of an unsupported kind: no notice.
 4. The pool is deleted with machines, or shrinks by more than the limit, as from 5 to 3 with a limit of 1: an error.
-5. The pool shrinks within the limit, and `strict` holds its scale-downs: a note that a run is needed.
+5. The pool shrinks within the limit, and its scale-downs are held: a note that a run is needed.
 
 A reduction is `is_from_topology` if a ClusterClass generates the pool. Git then yields a name such as `prod-workers`,
 while the live pool has a random suffix, as in `prod-workers-x7k2p`.
@@ -36,11 +36,11 @@ from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.naming import permit_name
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.notices.deleted_pools import advice_to_keep_pool
 from workflows.gitops.objects import may_be_same_namespace
 from workflows.gitops.tree import Tree
 from workflows.live.gate import are_all_pools_gated
-from workflows.live.insight import Insight, Level
 from workflows.manifests.admission import deletion, protection
 
 RULE = "protect"
@@ -51,7 +51,7 @@ class _Settings:
     """The protection that a RolloutPermit's labels and annotations configure."""
 
     budget: int  # how many machines a scale-down may remove if it is not held
-    strict_limit: int | None  # how many a held scale-down may remove; None without `protect: strict`
+    strict_limit: int | None  # how many a held scale-down may remove; None if none is held
     held_pools: ScaleDownGatedPools
     exempt: list[str]  # the `pool_key` of each pool that is not protected
 
@@ -74,7 +74,7 @@ class _Settings:
 
 def protection_notices_from_git(
     after: Tree, before: Tree, reductions: Mapping[ClusterKey, list[PoolReduction]]
-) -> dict[ClusterKey, list[Insight]]:
+) -> dict[ClusterKey, list[VerifyFinding]]:
     """Return the deletions and scale-downs that `protect` would reject or hold, by the RolloutPermits in git.
 
     Protection that the same commits add is ignored, because it may be applied too late.
@@ -95,17 +95,9 @@ def protection_notices_from_git(
     return notices
 
 
-def with_live_protection_notices(
-    snapshot: Snapshot, reductions: Iterable[PoolReduction], git_notices: Iterable[Insight]
-) -> tuple[Insight, ...]:
-    """Return `plan`'s notices, with its predictions about `protect` redone against the live cluster.
-
-    `git_notices` were computed from git alone. They are returned unchanged if the live RolloutPermit was not read.
-    """
+def protection_notices_from_cluster(snapshot: Snapshot, reductions: Iterable[PoolReduction]) -> list[VerifyFinding]:
+    """Return the deletions and scale-downs that `protect` would reject or hold, by the live RolloutPermit."""
     rollout_permit = dict(gate_of(snapshot).raw_object)
-    if not rollout_permit:
-        return tuple(git_notices)
-
     cluster = snapshot.cluster
     may_delete_cluster = cluster.rollout_annotations.get(deletion.ALLOW_DELETION_ANNOTATION) == cluster.uid
     live_reductions = []
@@ -117,15 +109,12 @@ def with_live_protection_notices(
 
     settings = _read_settings(rollout_permit, include_strict=True)
     notices = list(_predict_notices(settings, cluster.namespace, cluster.name, live_reductions))
-    if not are_all_pools_gated(snapshot):
-        notices = keep_rejections(notices)
-    notices += [notice for notice in git_notices if notice.rule != RULE]
-    return tuple(notices)
+    return notices if are_all_pools_gated(snapshot) else keep_rejections(notices)
 
 
-def keep_rejections(notices: Iterable[Insight]) -> list[Insight]:
+def keep_rejections(notices: Iterable[VerifyFinding]) -> list[VerifyFinding]:
     """Keep the notices that are true even if the gate is broken: separate admission policies make the rejections."""
-    return [notice for notice in notices if notice.level is Level.ERROR]
+    return [notice for notice in notices if notice.severity is Severity.ERROR]
 
 
 def _with_live_pool(snapshot: Snapshot, reduction: PoolReduction) -> PoolReduction | None:
@@ -199,7 +188,7 @@ def _read_settings(rollout_permit: Object, *, include_strict: bool) -> _Settings
 
 def _predict_notices(
     settings: _Settings | None, namespace: str, cluster: str, reductions: Iterable[PoolReduction]
-) -> Iterator[Insight]:
+) -> Iterator[VerifyFinding]:
     """Yield an error for each reduction that would be rejected, and a note for each that would be held."""
     if settings is None:
         return
@@ -222,45 +211,55 @@ def _deletes_a_pool_with_machines(reduction: PoolReduction) -> bool:
     return reduction.deletes_pool and reduction.machine_count != 0  # a pool of unknown size may have some
 
 
-def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduction]) -> Iterator[Insight]:
-    if any(reduction.drops_cluster and _deletes_a_pool_with_machines(reduction) for reduction in reductions):
-        yield Insight(
-            level=Level.ERROR,
-            rule=RULE,
-            what=f"{cluster} is protected, so deleting the Cluster will be rejected",
-            impact="The machines stay. To allow it, which wipes them all at once:",
-            commands=(deletion.allow_deletion_command(namespace, cluster),),
-        )
+def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduction]) -> Iterator[VerifyFinding]:
+    lost = [
+        reduction for reduction in reductions if reduction.drops_cluster and _deletes_a_pool_with_machines(reduction)
+    ]
+    if lost:
+        text = f"{cluster} is protected, so deleting the Cluster will be rejected"
+        impact = "The machines stay. To allow it, which wipes them all at once:"
+        rejection = make_notice(Severity.ERROR, RULE, lost[0].place, text, impact=impact)
+        yield replace(rejection, override_command=deletion.allow_deletion_command(namespace, cluster))
 
 
-def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, settings: _Settings) -> Insight:
+def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, settings: _Settings) -> VerifyFinding:
     """Return the error for a pool that is deleted, or scaled down by more than its limit."""
     if _deletes_a_pool_with_machines(reduction):
         action = f"deleting {reduction.kind} {reduction.name}"
-        impact = f"The machines stay. {advice_to_keep_pool(reduction)}."
+        advice = advice_to_keep_pool(reduction)
     else:
         action = (
             f"scaling {reduction.kind} {reduction.name} from {reduction.machine_count} to {reduction.remaining_count}"
         )
-        impact = f"The machines stay. Remove at most {settings.limit_for(reduction)} at a time."
+        advice = _advice_on_steps(reduction, settings.limit_for(reduction))
 
-    setting = "strict" if settings.is_strict else "true"
-    text = f"{cluster} has protect: {setting}, so {action} will be rejected"
+    text = f"{cluster} is protected, so {action} will be rejected"
+    rejection = make_notice(Severity.ERROR, RULE, reduction.place, text, impact=f"The machines stay. {advice}.")
     if reduction.deletes_pool and reduction.scope is Scope.CONTROL_PLANE:  # allowing it would destroy the cluster
-        return Insight(level=Level.ERROR, rule=RULE, what=text, impact=impact)
+        return rejection
 
     command = protection.unprotect_pool_command(namespace, cluster, _pool_argument(namespace, cluster, reduction))
-    impact += " To allow it, which wipes those machines at once:"
-    return Insight(level=Level.ERROR, rule=RULE, what=text, impact=impact, commands=(command,))
+    impact = f"{rejection.impact} To allow it, which wipes those machines without permits:"
+    return replace(rejection, impact=impact, override_command=command)
 
 
-def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> Insight:
-    return Insight(
-        level=Level.INFO,
-        rule=RULE,
-        what=f"{cluster} is protected, so the scale-down of {reduction.name} is held until a run permits it",
-        impact="A change of workers alone triggers no run: submit one after the sync.",
-        runs=(AdvisedRun(cluster, namespace, scope=Scope.WORKERS, watch=True),),
+def _advice_on_steps(reduction: PoolReduction, limit: int) -> str:
+    """Advise steps that both `protect` and the pool's provider admit."""
+    step = limit - limit % 2 if reduction.has_odd_size else limit
+    if step or not reduction.has_odd_size:
+        return f"Remove at most {step} at a time"
+    return (
+        "kubeadm rejects an even number of machines, so the smallest step is 2: "
+        "set maxConcurrentUnavailable to 2 in an earlier commit, and lower it before workers are replaced"
+    )
+
+
+def _hold_notice(namespace: str, cluster: str, reduction: PoolReduction) -> VerifyFinding:
+    text = f"{cluster} is protected, so the scale-down of {reduction.name} is held until a run permits it"
+    impact = "A change of workers alone triggers no run: submit one after the sync."
+    run = AdvisedRun(cluster, namespace, scope=Scope.WORKERS, watch=True)
+    return replace(
+        make_notice(Severity.INFO, RULE, reduction.place, text, impact=impact), run=run, next_command=str(run)
     )
 
 

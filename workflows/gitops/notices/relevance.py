@@ -27,7 +27,7 @@ its objects. Appliers are matched between the two by their *label*: the `display
 import os
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, SIDERO_GROUP
 from workflows.gitops.accounting.accounts import ChangeTracer
@@ -85,7 +85,7 @@ def classify_build_problems(
         if problem in range_problems:
             yield CandidateFinding(problem, is_relevant=True)
         elif problem in supplier_errors:  # an old error there neither starts nor stops this rollout
-            yield CandidateFinding(replace(problem, severity=Severity.WARNING), is_relevant=True)
+            yield CandidateFinding(problem, is_relevant=True, is_tolerated=True)
         else:
             yield CandidateFinding(problem, is_relevant=False)
 
@@ -103,7 +103,7 @@ def _find_impact(
         if change.after and manifest.file_path not in after.used_files:
             unlisted_files.append(manifest.file_path)
 
-    direct_labels, all_labels = _find_relevant_appliers(after, before, unlisted_files)
+    direct_labels, all_labels = find_relevant_appliers(after, before, unlisted_files)
     return _RangeImpact(
         appliers=[applier for applier in after.checked_appliers if applier.display_name in all_labels],
         names_with_machine_changes=names_with_machine_changes & direct_labels,
@@ -158,18 +158,18 @@ def _relevant_parse_problems(after: Tree, before: Tree, changed_files: Collectio
         # A kustomization or an applier may bring or patch any object.
         text = after.document_cache.read_text(path) or ""
         may_affect_any_object = os.path.basename(path) in FILE_NAMES or APPLIER_KIND_PATTERN.search(text)
-        if may_affect_any_object or _may_be_relevant_file(after, path) or _has_relevant_objects(before, path):
+        if may_affect_any_object or may_be_relevant_file(after, path) or _has_relevant_objects(before, path):
             yield from problems
 
 
 def _has_relevant_objects(tree: Tree, path: str) -> bool:
     for manifest in tree.document_cache.read_objects(path):
-        if _is_relevant_object(manifest) or _is_host_inventory(manifest):
+        if is_relevant_object(manifest) or is_host_inventory(manifest):
             return True
     return False
 
 
-def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> tuple[set[str], set[str]]:
+def find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collection[str]) -> tuple[set[str], set[str]]:
     """Return the labels of the direct appliers, and those of all relevant ones.
 
     `unlisted_files` are changed manifests that nothing applies. A broken kustomization above them may be the reason.
@@ -180,7 +180,7 @@ def _find_relevant_appliers(after: Tree, before: Tree, unlisted_files: Collectio
         for applier in tree.checked_appliers:
             if _may_apply_relevant_objects(tree, applier):
                 direct.add(applier.display_name)
-            elif any(_is_host_inventory(resource) for resource in applier.objects):
+            elif any(is_host_inventory(resource) for resource in applier.objects):
                 indirect.add(applier.display_name)
 
     labels = direct | indirect
@@ -208,7 +208,7 @@ def _secret_files(tree: Tree) -> set[str]:
     """Return the files of the Secrets that a relevant object names."""
     names: set[str] = set()
     for _, resource in tree.checked_objects:
-        if _is_relevant_object(resource):
+        if is_relevant_object(resource):
             names.update(list_secret_names(resource))
     return {resource.file_path for resource in tree.raw_objects if resource.kind == "Secret" and resource.name in names}
 
@@ -220,22 +220,22 @@ def _may_apply_relevant_objects(tree: Tree, applier: Applier) -> bool:
         _, texts = read_applier_inputs(tree, applier)
         if any(_CLUSTER_API_MANIFEST.search(text or "") for text in texts.values()):
             return True
-    if any(_is_relevant_object(resource) for resource in applier.objects):
+    if any(is_relevant_object(resource) for resource in applier.objects):
         return True
-    return any(_may_be_relevant_file(tree, path) for path in unparsed_files)
+    return any(may_be_relevant_file(tree, path) for path in unparsed_files)
 
 
-def _is_relevant_object(resource: Object) -> bool:
+def is_relevant_object(resource: Object) -> bool:
     """Return whether the object belongs to Cluster API (except for its add-ons) or to this tool."""
     is_cluster_api = resource.group.endswith(CLUSTER.group) and not resource.group.startswith(_ADD_ON_GROUPS)
     return is_cluster_api or TOOL_NAME in resource.name
 
 
-def _is_host_inventory(resource: Object) -> bool:
+def is_host_inventory(resource: Object) -> bool:
     return resource.group.endswith(_HOST_GROUPS)
 
 
-def _may_be_relevant_file(tree: Tree, path: str) -> bool:
+def may_be_relevant_file(tree: Tree, path: str) -> bool:
     """Return whether a file that does not parse may have a Cluster API object. True if it is unreadable."""
     text = tree.document_cache.read_text(path)
     if text is None:  # the file does not exist

@@ -5,6 +5,7 @@ reports that pool, but it is no obstacle to this rollout, so the finding is mark
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from guards.kube.access import CLUSTER
@@ -13,13 +14,14 @@ from workflows.gitops.changes.enforced import read_run_parameters
 from workflows.gitops.changes.focus import split_by_cluster
 from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.clusters import references
-from workflows.gitops.findings import VerifyFinding
+from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.rules import (
     appliers,
     dangling_references,
     health_checks,
     host_templates,
     pools,
+    run_settings,
     spelling,
     successors,
     sync_order,
@@ -37,16 +39,30 @@ ROLLOUT_RULES: tuple[Rule, ...] = (
     dangling_references.check_references,
     host_templates.check_server_refs,
     successors.check_successors,
+    run_settings.check_kept_disks,
+    run_settings.check_windows,
 )
 STRATEGY_RULE_IDS = ("strategy", "max-surge", "max-unavailable", "control-plane-size")
 """IDs of the rollout strategy rules, which are ignored for a pool that replaces no machines."""
 
 
 class CandidateFinding(NamedTuple):
-    """A finding of `verify`. A plan shows it if it is relevant to the range, and otherwise only counts it."""
+    """A finding about the repository after a range, and what it means for that range.
+
+    `verify` prints the finding as it is. `plan` prints `for_range`, so it can show less, but never more.
+    """
 
     finding: VerifyFinding
-    is_relevant: bool
+    is_relevant: bool  # whether the range causes it, or a rollout that the range starts needs it fixed
+    is_tolerated: bool = False  # whether the range is feasible even if it is an error
+
+    @property
+    def for_range(self) -> VerifyFinding | None:
+        if not self.is_relevant:
+            return None
+        if self.is_tolerated and self.finding.severity is Severity.ERROR:
+            return replace(self.finding, severity=Severity.WARNING)
+        return self.finding
 
 
 def verify_rollouts(after: Tree, rollouts: Mapping[ClusterKey, Sequence[PoolChange]]) -> Iterator[CandidateFinding]:

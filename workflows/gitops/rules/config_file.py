@@ -37,7 +37,7 @@ from workflows.gitops.repository.config_files import (
     find_cluster_entries,
     is_generated,
 )
-from workflows.gitops.repository.files import FilteredFiles, UnreadableFile
+from workflows.gitops.repository.files import UnreadableFile
 from workflows.gitops.rules.appliers import UNSUPPORTED_APPLIER_KINDS
 from workflows.gitops.tree import CLUSTERCTL_VARIABLE, Tree
 from workflows.manifests.admission.objects import build_gate_files
@@ -52,6 +52,7 @@ _CONFIG_KEY = re.compile(r"^(clusters|enforce):", re.MULTILINE)
 _MANIFEST_KEY = re.compile(r"^kind:", re.MULTILINE)
 
 _SAFEGUARD_KEYS = ("storage", "checks")
+_APPROVAL_POINTS = ("afterFirstMachine", "beforeWorkers")
 
 
 def check_config_loads(tree: Tree) -> Iterator[VerifyFinding]:
@@ -202,20 +203,44 @@ def _report_unapplied_gate(tree: Tree, entry: ClusterEntry, file_name: str, miss
 
 
 def check_dropped_safeguards(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
-    """Warn about each cluster with a safeguard that was on before the change, and whose key is now missing."""
-    earlier = {}
-    for entry in find_cluster_entries(before.documents):
-        earlier[entry.config_document.place.path, str(entry)] = entry
-
+    """Warn about each cluster that loses a safeguard which it had declared before the change."""
+    earlier = {(entry.node.place.path, str(entry)): entry for entry in find_cluster_entries(before.documents)}
     for entry in find_cluster_entries(tree.documents):
-        old = earlier.get((entry.config_document.place.path, str(entry)))
-        if old is None or not entry.is_enforced:
+        old = earlier.get((entry.node.place.path, str(entry)))
+        if old is None:
             continue
 
         keys = [key for key in _SAFEGUARD_KEYS if old.is_setting_enabled(key) and entry.find_setting(key) is None]
-        if keys:
-            text = f"has lost {', '.join(keys)} since {since}; restore what you did not mean to turn off"
+        lost = [*(keys if entry.is_enforced else ()), *_find_lost_waits(entry, old)]
+        if lost:
+            text = f"has lost {', '.join(lost)} since {since}; restore what you did not mean to turn off"
             yield make_warning("safeguard", f"Cluster {entry}", entry.node.place, text)
+
+
+def _find_lost_waits(entry: ClusterEntry, old: ClusterEntry) -> Iterator[str]:
+    """Yield the lost settings by which a person decides when machines go. One window less only leaves less time."""
+    if old.is_setting_enabled("windows") and not entry.is_setting_enabled("windows"):
+        yield "windows"
+    if old.node.text("trigger") == "False" and entry.node.text("trigger") != "False":
+        yield "trigger: false"
+
+    pools, old_pools = _pool_entries(entry), _pool_entries(old)
+    for point in _APPROVAL_POINTS:
+        for name in {*pools, *old_pools}:
+            if _has_approval(old, old_pools.get(name), point) and not _has_approval(entry, pools.get(name), point):
+                yield f"approval.{point}"
+                break
+
+
+def _pool_entries(entry: ClusterEntry) -> dict[str, YamlNode | None]:
+    """Return the entries of a cluster's pools by name. The empty name stands for the pools that have none."""
+    workers = {f"workers/{pool.text('name')}": pool for pool in entry.node.items("workers")}
+    return {"": None, "control-plane": entry.node.at("controlPlane"), **workers}
+
+
+def _has_approval(entry: ClusterEntry, pool: YamlNode | None, point: str) -> bool:
+    own = pool.at("approval", point) if pool else None
+    return bool(own.value) if own else entry.is_setting_enabled("approval", point)
 
 
 class _ClusterName(NamedTuple):
@@ -298,9 +323,7 @@ def _may_be_in_unread_source(tree: Tree, cluster_name: str) -> bool:
     A chart counts only if its files, values or release mention the cluster's name. They have no known schema, so they
     are searched as text.
     """
-    files = tree.document_cache.file_reader
-    has_excluded_files = isinstance(files, FilteredFiles) and bool(files.excluded_paths)
-    if has_excluded_files or any(not source.is_chart for source in tree.external_sources):
+    if tree.excluded_paths or any(not source.is_chart for source in tree.external_sources):
         return True
 
     for broken_file in tree.document_cache.findings_by_path:

@@ -1,7 +1,8 @@
-"""The rule `export`: the exported pools and step image are what the config file says.
+"""The rule `export`: the exported files are what the config file says, and `export` would not refuse it.
 
-Otherwise a merged upgrade does nothing, and the next `export` replaces machines in an unrelated pull request. Parsed
-objects are compared, so formatting does not count. No code of the repository runs, so hooks are not compared.
+Otherwise a merged upgrade or window does nothing, and the next `export` replaces machines in an unrelated pull request.
+This module compares the pools and the step image, and `exported_files` everything else. Parsed objects are compared, so
+formatting does not count.
 
 A pool that differs was either *edited*, which its checksum shows, or is *behind* the config file. An edit is always an
 error. Being behind is only a warning if the user may have meant it, which git must confirm: after `export --only`, or
@@ -9,11 +10,12 @@ if a Python program has changed the config.
 """
 
 import os
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from pathlib import Path, PurePosixPath
 from typing import NamedTuple
 
 from guards.core.wording.phrases import join_truncated
+from guards.shared.argo.hooks import Phase
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.exporter.checksums import Pools, compute_checksums, group_by_pool, read_checksums
 from workflows.exporter.pool_files import build_pool_files, describe_difference
@@ -23,6 +25,8 @@ from workflows.gitops.rules.config_file import load_config
 from workflows.gitops.tree import Tree
 from workflows.site import Site
 from workflows.yamls.header import PROGRAM_EXPORT_NOTICE, TEMPLATE_PATH
+
+RULE = "export"
 
 
 class _PoolFile(NamedTuple):
@@ -34,18 +38,11 @@ class _PoolFile(NamedTuple):
     checksums: dict[str, str]  # as `export` recorded them
 
 
-def find_unexported_configs(tree: Tree, before: Tree) -> frozenset[str]:
-    """Return the config files whose pools have changed since `before`, although none of their exported pools has."""
-    paths = set()
-    for path, site in _load_configs(tree):
-        files = _read_pool_files(tree, path, site)
-        if all(file.actual == file.expected for file in files):
-            continue
-        old_site = load_config(before, path)
-        is_changed = old_site is None or build_pool_files(old_site) != build_pool_files(site)
-        if is_changed and all(_read_pools(before, file.path) == file.actual for file in files):
-            paths.add(path)
-    return frozenset(paths)
+def _is_left_unexported(path: str, site: Site, files: list[_PoolFile], before: Tree) -> bool:
+    """Return whether the config's pools have changed since `before`, although none of its exported pools has."""
+    old_site = load_config(before, path)
+    is_changed = old_site is None or build_pool_files(old_site) != build_pool_files(site)
+    return is_changed and all(_read_pools(before, file.path) == file.actual for file in files)
 
 
 def are_pools_exported(tree: Tree, config_path: str) -> bool:
@@ -57,35 +54,54 @@ def are_pools_exported(tree: Tree, config_path: str) -> bool:
     return len(files) == len(build_pool_files(site)) and all(file.actual == file.expected for file in files)
 
 
-def check_exports(tree: Tree, unexported_configs: Collection[str] | None) -> Iterator[VerifyFinding]:
-    """Yield what differs. `unexported_configs` is from `find_unexported_configs`, or None without an earlier commit."""
+def check_exports(tree: Tree, before: Tree | None) -> Iterator[VerifyFinding]:
+    """Yield what differs, or why `export` would refuse. `before` is None without an earlier commit."""
     for path, site in _load_configs(tree):
+        from workflows.gitops.rules import exported_files  # it needs Hera, which takes a second to load
+
         files = _read_pool_files(tree, path, site)
-        template_text = tree.document_cache.read_text(_beside(path, TEMPLATE_PATH)) or ""
-        is_from_program = PROGRAM_EXPORT_NOTICE.rstrip() in template_text
+        is_from_program = _is_from_program(tree, path)
+        findings = list(_check_image(tree, path, site, is_from_program=is_from_program))
+        if any(file.actual != file.expected for file in files):
+            is_left_unexported = before is None or _is_left_unexported(path, site, files, before)
+            may_be_intended = not is_left_unexported and (is_from_program or _is_partly_exported(files))
+            hint = "; export with your Python program" if is_from_program else ""
+            findings += _check_pools(tree, path, files, hint, may_be_intended=may_be_intended)
 
-        is_left_unexported = unexported_configs is None or path in unexported_configs
-        may_be_intended = not is_left_unexported and (is_from_program or _is_partly_exported(files))
-        hint = "; export with your Python program" if is_from_program else ""
-        yield from _check_pools(tree, path, files, hint, may_be_intended=may_be_intended)
-        yield from _check_image(tree, path, site, is_from_program=is_from_program)
+        overlay = exported_files.Overlay(tree, path, site, compared_paths={file.path for file in files})
+        if is_from_program:
+            yield from findings or exported_files.check_program_export(overlay, before)
+        else:
+            yield from exported_files.check_overlay(overlay, before, findings)
 
 
-def describe_uncompared(tree: Tree) -> list[str]:
-    """Return a note if the tree has exported pools, and no config file in a folder above them."""
+def _is_from_program(tree: Tree, config_path: str) -> bool:
+    return PROGRAM_EXPORT_NOTICE.rstrip() in (tree.document_cache.read_text(_beside(config_path, TEMPLATE_PATH)) or "")
+
+
+def describe_uncompared(tree: Tree) -> Iterator[str]:
+    """Yield a note on each part of an export that only code of the repository could generate, or that has no config."""
+    for path, site in _load_configs(tree):
+        if _is_from_program(tree, path):
+            yield f"only the pools were compared with {path}, because a Python program has exported it"
+        elif site.customize or any(hook.python for phase in Phase for hook in site.hooks_in(phase)):
+            command = f"{export_command(path)} --check"
+            yield f"the steps of the WorkflowTemplates were not compared, which executes your Python. Next: {command}"
+
     config_folders = {Path(path).absolute().parent for path in tree.paths if os.path.basename(path) == CONFIG_FILE}
     paths = {item.file_path for item in tree.raw_objects if item.is_pool}
     paths = {path for path in paths if config_folders.isdisjoint(Path(path).absolute().parents)}
     folders = sorted({os.path.dirname(path) or "." for path in paths if _is_comparable(tree, path)})
-    if not folders:
-        return []
-    subject = f"the exported pools in {join_truncated(folders)}"
-    return [f"{subject} were not compared with {CONFIG_FILE}; verify the folder that has that file"]
+    if folders:
+        subject = f"the exported pools in {join_truncated(folders)}"
+        yield f"{subject} were not compared with {CONFIG_FILE}; verify the folder that has that file"
 
 
 def _check_pools(
     tree: Tree, config_path: str, files: list[_PoolFile], hint: str, *, may_be_intended: bool
 ) -> Iterator[VerifyFinding]:
+    """Yield an error for each edited pool, and one finding for all the pools that are behind."""
+    effects = {}  # by folder and pool, because a worker pool is in two files
     for file in files:
         checksums = compute_checksums(file.actual)
         for pool in _differing_pools(file):
@@ -95,12 +111,14 @@ def _check_pools(
 
             if file.checksums and file.checksums.get(pool) != checksums.get(pool):
                 text = f"was edited without {config_path}; change both, or undo the edit. On export, {effect}"
-                yield make_error("export", file.path, SourceLocation(file.path, 1), text)
-                continue
-            make_finding = make_warning if may_be_intended else make_error
-            text = f"does not match {config_path}{hint}. On export, {effect}"
-            place = _find_key(tree, config_path, "clusters")
-            yield make_finding("export", file.path, place, text, next=export_command(config_path))
+                yield make_error(RULE, file.path, SourceLocation(file.path, 1), text)
+            else:
+                effects[os.path.dirname(file.path), pool] = effect
+
+    if effects:
+        make_finding = make_warning if may_be_intended else make_error
+        text = f"does not match the exported pools{hint}. On export, {join_truncated(list(effects.values()))}"
+        yield make_finding(RULE, config_path, _find_key(tree, config_path), text, next=export_command(config_path))
 
 
 def _check_image(tree: Tree, config_path: str, site: Site, *, is_from_program: bool) -> Iterator[VerifyFinding]:
@@ -117,7 +135,7 @@ def _check_image(tree: Tree, config_path: str, site: Site, *, is_from_program: b
         )
         make_finding = make_warning if is_from_program else make_error
         place = _find_key(tree, config_path, "image")
-        yield make_finding("export", path, place, text, next=f"{export_command(config_path)} --image")
+        yield make_finding(RULE, path, place, text, next=f"{export_command(config_path)} --image")
 
 
 def _find_step_images(documents: list[YamlNode]) -> Iterator[str]:
@@ -171,6 +189,6 @@ def _beside(config_path: str, relative_path: PurePosixPath) -> str:
     return os.path.normpath(os.path.join(os.path.dirname(config_path), relative_path))
 
 
-def _find_key(tree: Tree, config_path: str, key: str) -> SourceLocation:
+def _find_key(tree: Tree, config_path: str, *key: str) -> SourceLocation:
     documents = tree.document_cache.read_documents(config_path) or []
-    return documents[0].find_nearest(key)[0].place
+    return documents[0].find_nearest(*key)[0].place

@@ -19,9 +19,11 @@ from workflows.gitops.rules import (
     provider_releases,
     pruned,
     rejected,
+    run_settings,
     spelling,
     successors,
     sync_order,
+    synced_gate,
     teardown,
 )
 from workflows.gitops.tree import Tree
@@ -32,7 +34,7 @@ Rule = Callable[[Tree], Iterator[VerifyFinding]]
 def check_build_errors(tree: Tree) -> Iterator[VerifyFinding]:
     """Yield the repository's kustomize build errors and YAML parse errors.
 
-    `verify` calls this once for the deployed manifests, and again for the undeployed ones if there are any. Parse
+    It is called once for the deployed manifests, and again for the undeployed ones if there are any. Parse
     errors in files that no build uses are reported only by the last call.
     """
     paths: set[str] = set()
@@ -65,6 +67,8 @@ OBJECT_RULES: tuple[Rule, ...] = (
     successors.check_successors,
     dangling_references.check_references,
     host_templates.check_server_refs,
+    run_settings.check_kept_disks,
+    run_settings.check_windows,
     argo.check_mutex,
     argo.check_worker_triggers,
     decryption.check_decryption,
@@ -82,6 +86,9 @@ FILE_RULES: tuple[Rule, ...] = (
     appliers.check_external_sources,
     appliers.check_unlisted_manifests,
     config_file.check_cluster_names,
+    config_file.check_config_loads,
+    config_file.check_gate_is_applied,
+    synced_gate.check_gate_is_synced,
 )
 """The rules that check each file as it is written, whether or not anything applies it."""
 CHANGE_RULES = (

@@ -125,6 +125,7 @@ def _check_export(site: Site, root: Path) -> list[str]:
     """Return the error or the warnings of an export to `root`, without writing anything."""
     # Imported late, because they load Hera, which is slow.
     from workflows.exporter import HandWritten, OtherImage, Unreadable, export
+    from workflows.exporter.disk import disk_reader
     from workflows.exporter.gate_notes import HEALTH_PATCH_NOTE, crd_install_note
     from workflows.exporter.hand_written import kustomization_notes, read_kustomizations
     from workflows.exporter.setting_notes import manual_start_notes
@@ -138,7 +139,7 @@ def _check_export(site: Site, root: Path) -> list[str]:
     routine_advice = {
         crd_install_note(root),
         HEALTH_PATCH_NOTE,
-        *kustomization_notes(site, read_kustomizations(site, root)),
+        *kustomization_notes(site, read_kustomizations(site, disk_reader(root))),
         *manual_start_notes(site),  # `why_submit_is_needed` covers them
     }
     messages = []

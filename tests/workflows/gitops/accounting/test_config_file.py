@@ -53,19 +53,19 @@ def test_setting_of_machines_is_unread_until_it_is_exported(case: str, folder: P
 
 
 @pytest.mark.parametrize("case", ["version", "size", "name", "template", "patch", "setting of runs"])
-def test_warning_cites_the_edited_line(case: str, folder: Path) -> None:
+def test_error_cites_the_edited_line(case: str, folder: Path) -> None:
     path, old, new = EDITS.get(case, ("rollout.yaml", "monitoring: false", "monitoring: true"))
     line = CONFIG[: CONFIG.index(old)].count("\n") + 1
-    (warning,) = planned(folder, path, old, new).insights
-    assert f"rollout.yaml:{line} " in warning.cause
+    (error,) = planned(folder, path, old, new).insights
+    assert f"rollout.yaml:{line} " in error.cause
 
 
-def test_warning_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
+def test_error_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
     pool = "      - name: homelab-workers\n"
     both = "      - {name: gpu, replicas: 1, machineTemplate: homelab-workers}\n" + pool
-    assert "gpu is new" in planned(folder, "rollout.yaml", pool, both).insights[0].cause
+    assert "gpu would be added" in planned(folder, "rollout.yaml", pool, both).insights[0].cause
     export(folder / "rollout.yaml", folder)
-    assert "gpu is removed" in planned(committed(folder), "rollout.yaml", both, pool).insights[0].cause
+    assert "gpu would lose" in planned(committed(folder), "rollout.yaml", both, pool).insights[0].cause
 
 
 def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
@@ -73,7 +73,7 @@ def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None
     assert planned(folder, *EDITS["version"]).unread
 
 
-@pytest.mark.parametrize(("exported", "rules"), [(False, ["unread"]), (True, [])])
+@pytest.mark.parametrize(("exported", "rules"), [(False, ["export"]), (True, [])])
 def test_setting_of_runs_replaces_no_machine(exported: bool, rules: list[str], folder: Path) -> None:
     found = planned(folder, "rollout.yaml", "monitoring: false", "monitoring: true", exported=exported)
     assert (found.unread, found.clusters, [each.rule for each in found.insights]) == ((), (), rules)

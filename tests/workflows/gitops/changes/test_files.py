@@ -187,9 +187,9 @@ def test_plan_command_rejects_a_minor_upgrade_that_would_deadlock_the_argo_cd_sy
     both = edited(("v1.36.1", "v1.37.0"), text=newer("storage", "v1.36.0")["lab/all.yaml"])
     committed(written(tmp_path, KUSTOMIZED | newer("storage", "v1.36.0") | {"argocd/cm.yaml": "a: 1\n"}))
     found = analyze_git_range(str(written(tmp_path, both)), "HEAD")
-    assert {each.rule for each in found.notices} >= {"health-override", ""}
-    (waits,) = (each.cause for each in found.notices if not each.rule)
-    assert waits.startswith("MachineDeployment homelab-workers: a deleted worker")
+    assert {each.rule for each in found.notices} >= {"health-override", "parallel-deployments"}
+    (waits,) = (each.cause for each in found.notices if "a deleted worker" in each.cause)
+    assert "MachineDeployment homelab-workers:" in waits
 
 
 @pytest.mark.thorough

@@ -31,7 +31,7 @@ MISTAKES: dict[str, tuple[str, Manifests]] = {
     "moved permit": ("namespace", {"web/a.yaml": PERMIT, "web/kustomization.yaml": MOVING}),
     "no mutex": ("lock", {"web/a.yaml": TEMPLATE}),
     "trigger on workers": ("md-upsert", {"web/a.yaml": SOURCE}),
-    "Secret": ("plaintext-secret", {"web/a.yaml": SECRET}),
+    "Secret": ("plaintext-secret", {"lab/secret.yaml": SECRET}),
     "idle pool": ("max-surge", {"lab/all.yaml": CLUSTER.replace('"0%"', "1")}),
     "second applier": ("twice", {"more.yaml": flux("again", "lab")}),
 }

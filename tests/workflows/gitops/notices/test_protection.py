@@ -15,7 +15,7 @@ from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.pruning import ARGO
 from tests.support.verify.trees import CLUSTER
 from workflows.gitops.changes.model import PoolReduction
-from workflows.gitops.notices import protection
+from workflows.gitops.range_analysis import with_live_protection_notices
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan, of_files
@@ -108,7 +108,7 @@ def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_i
     removal = PoolReduction(
         pool.kind, name, pool.scope, None, remaining, "", not remaining, is_from_topology=name != pool.name
     )
-    found = protection.with_live_protection_notices(snapshot, [removal], ())
+    found = with_live_protection_notices(snapshot, [removal], ())
     assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected
 
 
@@ -124,4 +124,4 @@ def test_plan_promises_no_rejection_under_an_expiring_override_that_admits_a_del
     opened = Override(pool.kind, pool.name, "alice", "test", expires_at=expiry, lasts_until_removed=lasts_until_removed)
     snapshot = replace(snapshot, gate=Gate(overrides=(opened,), raw_object=permit()))
     removal = PoolReduction(pool.kind, pool.name, pool.scope, None, 0, "", True)
-    assert bool(protection.with_live_protection_notices(snapshot, [removal], ())) is not lasts_until_removed
+    assert bool(with_live_protection_notices(snapshot, [removal], ())) is not lasts_until_removed

@@ -34,17 +34,23 @@ def test_config_file_that_does_not_load_is_an_error(config: str, culprit: str, t
     assert culprit in text
 
 
-@pytest.mark.parametrize(
-    "text", [WITH_PATCH.replace("enforce: true", "enforce: false"), "kind: Rollout\nclusters: []\n", "image: web\n"]
-)
-def test_valid_config_or_file_of_another_tool_passes(text: str, tmp_path: Path) -> None:
-    assert said(written(tmp_path, {"rollout.yaml": text, "patch.txt": "machine: {sysctls: {a: b}}\n"})) == set()
+@pytest.mark.parametrize("text", ["kind: Rollout\nclusters: []\n", "image: web\n"])
+def test_file_of_another_tool_passes(text: str, tmp_path: Path) -> None:
+    assert said(written(tmp_path, {"rollout.yaml": text})) == set()
 
 
+@pytest.mark.thorough
+def test_valid_config_lacks_only_its_export(tmp_path: Path) -> None:
+    text = WITH_PATCH.replace("enforce: true", "enforce: false")
+    written(tmp_path, {"rollout.yaml": text, "patch.txt": "machine: {sysctls: {a: b}}\n"})
+    assert said(tmp_path) == {("export", "error")}
+
+
+@pytest.mark.thorough
 def test_python_files_of_the_config_are_not_run(tmp_path: Path) -> None:
     config = CONFIG + "customize: code.py:change\nhooks: {beforeMachine: [{name: a, python: 'code.py:hook'}]}\n"
     written(tmp_path, {"rollout.yaml": config, "code.py": f"open('{tmp_path}/ran', 'w').close()"})
-    assert said(tmp_path) == {("gate", "error")}  # it loads, and is not exported
+    assert said(tmp_path) == {("gate", "error"), ("export", "error")}  # it loads, and is not exported
     assert not (tmp_path / "ran").exists()
 
 

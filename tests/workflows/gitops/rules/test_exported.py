@@ -2,15 +2,18 @@
 
 import os
 import shlex
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
 
+from guards import __version__
 from tests.support.verify.trees import committed, git, report
 from workflows import Site, export
 from workflows.cli import app
 from workflows.gitops.findings import VerifyFinding
+from workflows.yamls.header import GENERATED_HEADER
 
 CONFIG = Path("rollout.yaml")
 POOLS = Path("overlay/management/homelab")
@@ -138,19 +141,79 @@ def test_formatting_and_windows_line_endings_do_not_count() -> None:
     assert [each.place.path for each in found()] == [str(WORKERS)]
 
 
-def test_patches_and_image_pins_in_your_kustomizations_do_not_count() -> None:
+def test_patches_in_your_kustomizations_do_not_count() -> None:
     with (POOLS / "kustomization.yaml").open("a") as file:
         file.write("patches:\n- target: {kind: MachineDeployment}\n")
         file.write("  patch: '[{op: replace, path: /spec/replicas, value: 6}]'\n")
-    change(Path("overlay/management/argo-workflows/kustomization.yaml"), "0.3.0", "0.3.1")
     assert found() == []
 
 
-def test_files_that_are_excluded_or_yours_do_not_count() -> None:
+def test_files_that_are_excluded_do_not_count() -> None:
     change(CONFIG, *KUBERNETES)
     assert found(exclude_patterns=(str(POOLS),)) == []
-    for path in (WORKERS, CONTROL_PLANE):
-        path.write_text(path.read_text().partition("\n")[2])
+
+
+TEMPLATES = Path("overlay/management/argo-workflows")
+RBAC = Path("overlay/management/capi-rollout/rbac.yaml")
+CLUSTER = "  - name: homelab\n"
+DIFFERENCES: dict[str, Callable[[], object]] = {
+    "window": lambda: change(CONFIG, CLUSTER, f"{CLUSTER}    windows: ['sun 02:00 4h UTC']\n"),
+    "approval": lambda: change(CONFIG, CLUSTER, f"{CLUSTER}    approval: {{afterFirstMachine: true}}\n"),
+    "trigger": lambda: change(CONFIG, CLUSTER, f"{CLUSTER}    trigger: false\n"),
+    "edited file": lambda: change(RBAC, "- patch\n", "- escalate\n"),
+    "missing file": RBAC.unlink,
+    "leftover file": lambda: RBAC.with_name("old.yaml").write_text(GENERATED_HEADER),
+    "file of yours": lambda: WORKERS.write_text(WORKERS.read_text().partition("\n")[2]),
+    "image pin": lambda: change(TEMPLATES / "kustomization.yaml", __version__, "9.9.9"),
+    "unlisted pool": lambda: change(POOLS / "kustomization.yaml", f"- {WORKERS.name}\n", ""),
+    "unquoted value": lambda: change(
+        CONFIG, "        install:\n", "        nodeLabels: {cache: off}\n        install:\n"
+    ),
+}
+
+
+@pytest.mark.parametrize("case", DIFFERENCES)
+def test_fails_wherever_a_check_of_the_export_fails(case: str) -> None:
+    DIFFERENCES[case]()
+    assert CliRunner().invoke(app, ["export", "--check"]).exit_code != 0
+    assert [str(each.severity) for each in found()] == ["error"]
+    committed(Path())
+    assert [str(each.severity) for each in found()] == ["error"]
+
+
+def test_names_the_refusal_of_an_export_instead_of_advising_it() -> None:
+    DIFFERENCES["unquoted value"]()
+    assert "unquoted off" in found()[0].description
+
+
+def test_with_python_hooks_the_settings_are_compared_and_no_code_runs() -> None:
+    hooks = Path("hooks.py")
+    hooks.write_text(
+        "from hera.workflows import script\n@script()\ndef drain(machine: str) -> None:\n    print(machine)\n"
+    )
+    change(CONFIG, CLUSTER, f"{CLUSTER}    hooks: {{beforeMachine: [{{name: drain, python: 'hooks.py:drain'}}]}}\n")
+    export(CONFIG, ".")
+    committed(Path())
+    assert found() == []
+    assert any("export --check" in note for note in report(Path()).skipped_check_messages)
+
+    hooks.write_text("open('executed', 'w').close()\n" + hooks.read_text())
+    assert [(str(each.severity), each.place.path) for each in found()] == [("warning", "hooks.py")]
+    DIFFERENCES["window"]()
+    assert severities() == {"error"}
+    assert not Path("executed").exists()
+
+
+def test_setting_that_a_program_has_not_exported_fails() -> None:
+    def export_with_program() -> None:
+        export(Site.load(CONFIG).model_copy(update={"sync_period": "2m"}), ".")
+
+    export_with_program()
+    committed(Path())
+    assert found() == []
+    DIFFERENCES["window"]()
+    assert severities() == {"error"}
+    export_with_program()
     assert found() == []
 
 

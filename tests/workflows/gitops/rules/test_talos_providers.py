@@ -34,9 +34,14 @@ def in_config(field: str) -> tuple[str, str]:
 
 
 def verified(folder: Path, before: dict[str, str], after: dict[str, str]) -> list[tuple[str, Severity, str]]:
-    """Return the findings about the manifests. The config file has some of its own, because nothing is exported."""
+    """Return what the rules say about the manifests, without the spare templates and the doubts that `planned` has.
+
+    The config file has findings of its own, because nothing is exported.
+    """
     report = verify_folder(str(written(committed(written(folder, {"README.md": ""} | before)), after)))
-    return [(each.rule, each.severity, each.description) for each in report.findings if "lab/" in each.place.path]
+    findings = [each for each in report.findings if "lab/" in each.place.path and each.rule != "no-effect"]
+    doubts = [each for each in findings if each.rule == "unread" and each.next_command.startswith("git diff")]
+    return [(each.rule, each.severity, each.description) for each in findings if each not in doubts]
 
 
 def planned(folder: Path, before: str, after: str, provider: str) -> tuple[list[str], tuple[str, ...]]:
