@@ -7,8 +7,8 @@ A policy can exist without working, for example if its binding is missing. Each 
 write to the RolloutPermit that it always rejects. If the API server accepts the probe, the policy is not in effect.
 """
 
-from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -43,7 +43,6 @@ from workflows.site.check_levels import collect_cluster_checks
 
 _ANY_NAME = ""  # in an access review, it asks about every object of a kind
 _PolicyTest = Callable[[Client, DoctorFacts, Cluster], PolicyTestResult]
-_PolicyTestResults = dict[tuple[str, str], PolicyTestResult | KubeError]  # by the Cluster's namespace and name
 
 
 def collect_facts(client: Client, site: Site) -> DoctorFacts:
@@ -53,22 +52,25 @@ def collect_facts(client: Client, site: Site) -> DoctorFacts:
     for account in expected.required_accounts(site):
         permissions[account] = _result_or_error(_find_missing_permissions, client, site, account)
 
-    protected_clusters = [cluster for cluster in site.clusters if site.protects(cluster)]
+    # The probes keep the management cluster busy, so they run while the workload clusters are read.
     with ThreadPoolExecutor(MAX_PARALLEL_CHECKS) as threads:
 
-        def test_each(clusters: Sequence[Cluster], test: _PolicyTest) -> _PolicyTestResults:
-            results = threads.map(partial(_result_or_error, test, client, facts), clusters)
-            return dict(zip([(cluster.namespace, cluster.name) for cluster in clusters], results, strict=True))
+        def start(test: _PolicyTest, cluster: Cluster) -> Future[PolicyTestResult | KubeError]:
+            return threads.submit(lambda: _result_or_error(test, client, facts, cluster))
 
-        gate_test_results = test_each(site.enforced, _prove_gate)
-        protection_test_results = test_each(protected_clusters, _prove_protection)
+        gate_tests, protection_tests = {}, {}
+        for cluster in site.enforced:
+            gate_tests[cluster.namespace, cluster.name] = start(_prove_gate, cluster)
+            if site.protects(cluster):
+                protection_tests[cluster.namespace, cluster.name] = start(_prove_protection, cluster)
+        with_workloads = with_workload_clusters(client, facts)
 
     return replace(
-        with_workload_clusters(client, facts),
+        with_workloads,
         missing_permissions=permissions,
         health_check_results=_try_health_checks(client, site),
-        gate_test_results=gate_test_results,
-        protection_test_results=protection_test_results,
+        gate_test_results={key: test.result() for key, test in gate_tests.items()},
+        protection_test_results={key: test.result() for key, test in protection_tests.items()},
     )
 
 

@@ -259,7 +259,9 @@ def list_requests(site: Site) -> Iterator[ListRequest]:
     yield ListRequest(POD, site.argo.namespace)
     if site.events.enabled and site.trigger_namespace != site.argo.namespace:
         yield ListRequest(POD, site.trigger_namespace)
-    yield ListRequest(WORKFLOW, site.argo.namespace, label_selector="capi-rollout/cluster")
+    # Finished runs are large, and only the check of the trigger's last event reads them.
+    unfinished = "" if site.events.enabled else ",workflows.argoproj.io/completed!=true"
+    yield ListRequest(WORKFLOW, site.argo.namespace, label_selector=f"capi-rollout/cluster{unfinished}")
     yield from _cluster_api_requests(site)
     yield ListRequest(NODE, ALL_NAMESPACES)
 

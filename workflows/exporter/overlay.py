@@ -75,6 +75,13 @@ def render_overlay(site: Site) -> dict[PurePosixPath, str]:
     return {path: _render_file(path, documents) for path, documents in files.items()}
 
 
+def installation_manifests(site: Site) -> list[Manifest]:
+    """Return the orchestrator's own objects, in the order in which they are applied."""
+    files = [*_argo_workflows_files(site), *_capi_rollout_files(site)]
+    applied = [documents for path, documents in files if not path.endswith(kustomize.SECRET_GENERATOR_FILE)]
+    return [each for documents in applied for each in documents if "metadata" in each]  # kustomize's own have none
+
+
 def _render_file(path: PurePosixPath, documents: list[Manifest]) -> str:
     texts = []
     for document in documents:

@@ -8,10 +8,8 @@ from guards.kube.access import Kind, pluralize_kind
 from guards.kube.api.client import Client
 from guards.kube.errors import NotFound, NotServed
 from guards.kube.ports import Object
-from workflows.exporter.overlay import OVERLAY_ROOT, render_overlay
-from workflows.manifests.kustomize import SECRET_GENERATOR_FILE
+from workflows.exporter.overlay import OVERLAY_ROOT, installation_manifests
 from workflows.site import Site
-from workflows.yamls import plain as yamls
 
 INSTALLED_FOLDERS = (OVERLAY_ROOT / "argo-workflows", OVERLAY_ROOT / "capi-rollout")
 """The exported folders that hold the orchestrator's own objects."""
@@ -36,14 +34,8 @@ def list_exported(site: Site) -> list[ObjectReference]:
 
     Objects that users have added to those folders are not the orchestrator's, and are left out.
     """
-    references = []
-    for path, text in render_overlay(site.without_imports()).items():
-        if path.parent not in INSTALLED_FOLDERS or path.name == SECRET_GENERATOR_FILE:
-            continue
-        for manifest in yamls.load_all(text):
-            if metadata := manifest.get("metadata"):  # kustomize's own files have none
-                references.append(_build_reference(manifest["apiVersion"], manifest["kind"], metadata))
-    return references
+    manifests = installation_manifests(site.without_imports())
+    return [_build_reference(each["apiVersion"], each["kind"], each["metadata"]) for each in manifests]
 
 
 def list_by_label(

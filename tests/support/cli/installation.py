@@ -163,8 +163,13 @@ def _in(item: Document, namespace: str | None) -> bool:
 
 
 def _selected(labels: dict[str, str], selector: str) -> bool:
-    terms = [term.partition("=") for term in selector.split(",") if term]
-    return all(key in labels and value in ("", labels[key]) for key, _, value in terms)
+    def matches(term: str) -> bool:
+        key, _, value = term.partition("=")
+        if key.endswith("!"):
+            return labels.get(key.removesuffix("!")) != value
+        return key in labels and value in ("", labels[key])
+
+    return all(map(matches, filter(None, selector.split(","))))
 
 
 def _exported(site: Site) -> list[Document]:

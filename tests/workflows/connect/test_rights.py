@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
@@ -58,7 +59,7 @@ class Reviews(Source):
 
 @pytest.fixture
 def server() -> Iterator[Reviews]:
-    with Reviews() as reviews:
+    with closing(Reviews()) as reviews:
         yield reviews
 
 
