@@ -148,7 +148,7 @@ def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
 
 
 @pytest.mark.thorough
-def test_rule_with_many_findings_is_shown_once_and_json_has_them_all(tmp_path: Path) -> None:
+def test_each_pool_that_breaks_a_rule_is_named_and_a_common_command_is_printed_once(tmp_path: Path) -> None:
     pool = next(
         each
         for each in CLUSTER.split("---\n")
@@ -160,7 +160,9 @@ def test_rule_with_many_findings_is_shown_once_and_json_has_them_all(tmp_path: P
         compare(tmp_path, TREE | {"lab/more.yaml": surging}, {"lab/more.yaml": surging.replace("v1.36.1", "v1.36.0")})
     )
     text, markdown, as_json = outputs(plan)
-    assert [each.count("max-surge") for each in (text, markdown, as_json)] == [1, 1, 5]
+    assert [each.count("max-surge") for each in (text, markdown, as_json)] == [5, 5, 5]
+    commands = {command for finding in plan.insights for command in finding.commands}
+    assert {form.count(f"{command}\n") for command in commands for form in (f"{text}\n", markdown)} == {1}
 
 
 @pytest.mark.thorough

@@ -14,7 +14,6 @@ from tests.support.verify.trees import CLUSTER, flux, newer, written
 from tests.workflows.gitops.changes.test_files import errors
 from workflows import template
 from workflows.plan.document import of_files
-from workflows.plan.repeats import collapse_repeated_notices
 from workflows.plan.summaries import format_headline
 from workflows.site import load
 
@@ -67,13 +66,11 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     )
 
 
-def test_references_that_cannot_be_checked_share_one_warning_except_in_json(tmp_path: Path) -> None:
+def test_references_that_cannot_be_checked_share_one_warning(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, OUTSIDE, {"lab/all.yaml": POOLS.replace("homelab-v1", "homelab-v2")}))
-    (merged,) = [each for each in collapse_repeated_notices(found) if each.rule == "reference"]
-    references = [each for each in found.model_dump(mode="json")["insights"] if each["rule"] == "reference"]
-    assert len(references) > 1
-    assert all(each["commands"] and "unchecked_object" not in each for each in references)
-    assert "MetalMachineTemplate default/homelab" in merged.cause
+    (warning,) = [each for each in found.insights if each.rule == "reference"]
+    assert (warning.level, warning.cause.count("default/homelab") > 1) == ("warning", True)
+    assert "MetalMachineTemplate default/homelab" in warning.cause
 
 
 @pytest.mark.parametrize("after", [{"lab/all.yaml": POOLS}, pointed("workers")], ids=["same", "renamed"])
