@@ -27,7 +27,7 @@ from workflows.gitops.changes.enforced import (
 from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolGrowth, PoolReduction
 from workflows.gitops.changes.removals import find_pool_growths
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
-from workflows.gitops.findings import RULES, Severity, VerifyFinding
+from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.git_range import base_revision_of, find_uncommitted_manifests, leads_backwards, open_git_range
 from workflows.gitops.inputs import may_have_unread_manifests
 from workflows.gitops.judgement import Judgement, judge_commit
@@ -50,7 +50,6 @@ from workflows.terminal import shell
 
 __all__ = [
     "ANY_CLUSTER",
-    "RULES",
     "BadSettings",
     "ClusterKey",
     "CommitUnavailable",
@@ -68,6 +67,8 @@ __all__ = [
     "window_overhead",
     "with_live_protection_notices",
 ]
+
+_MAX_LISTED_OBJECTS = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,7 +187,7 @@ def analyze_range(trees: GitRange, revision_range: str) -> RangeAnalysis:
     return RangeAnalysis(
         revision_range=revision_range,
         rollouts_by_cluster=rollouts,
-        notices=sort_by_severity(map(notice_from_verify_finding, _findings_of_range(judgement))),
+        notices=sort_by_severity(_notices_of(list(_findings_of_range(judgement)))),
         worker_order_by_gated_cluster=coverage.gated_clusters,
         reductions_by_cluster=changes.reductions_by_cluster,
         growths_by_cluster=find_pool_growths(after, before),
@@ -216,6 +217,18 @@ def _findings_of_range(judgement: Judgement) -> Iterable[VerifyFinding]:
     return distinct.values()
 
 
+def _notices_of(findings: Collection[VerifyFinding]) -> Iterator[Finding]:
+    """Yield a notice for each finding. The objects that are not in the repository have one cause, and share one."""
+    outside = [finding for finding in findings if finding.unchecked_object]
+    yield from (notice_from_verify_finding(finding) for finding in findings if not finding.unchecked_object)
+    if len(outside) == 1:
+        yield notice_from_verify_finding(outside[0])
+    elif outside:
+        names = join_truncated(dict.fromkeys(finding.unchecked_object for finding in outside), _MAX_LISTED_OBJECTS)
+        text = shell.escape_non_utf8(f"not checked, because they may be applied from outside this tree: {names}")
+        yield Finding(cast(RuleId, outside[0].rule), text, level=Level.WARNING, impact="`verify` lists each reference.")
+
+
 def notice_from_verify_finding(finding: VerifyFinding) -> Finding:
     """Convert a finding to a notice of the plan, which begins with its file and line."""
     place = f"{finding.place.path}:{finding.place.line}  " if finding.place.path else ""
@@ -228,7 +241,6 @@ def notice_from_verify_finding(finding: VerifyFinding) -> Finding:
         cast(RuleId, finding.rule),
         shell.escape_non_utf8(place + text),
         remedies=(remedy,) if remedy.action else (),
-        key=shell.escape_non_utf8(f"unchecked {finding.unchecked_object}") if finding.unchecked_object else "",
         level=Level(finding.severity),
         impact=finding.impact,
     )
