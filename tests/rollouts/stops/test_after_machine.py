@@ -1,5 +1,6 @@
 """`stop --after-machine` finishes the current machine and takes no other, instead of a stop or after one."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -122,7 +123,7 @@ def test_failure_in_the_middle_is_not_called_a_stop(failure):
         lab.on_removal("w-1", lab.after, 20, faults.not_ready, lab, "w-3")
     run = lab.run()
     assert (run.exit in (3, 4), run.report.is_stop, lab.removed) == (True, False, ["w-1"])
-    assert "was stopped" not in lab.cli("explain").text.splitlines()[0]
+    assert "was stopped" not in json.loads(lab.cli("explain -o json").stdout)["headline"]
     if failure != "hook":  # it would have to acknowledge the failure
         assert (lab.cli(AFTER_MACHINE).exit, len(lab.asked_to_stop)) == (3, 1)
 

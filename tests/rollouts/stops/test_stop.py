@@ -1,7 +1,6 @@
 """A stop is recorded, ends the queued runs, and is called a stop by every command."""
 
 import json
-import re
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -131,7 +130,7 @@ def test_every_command_calls_it_a_stop(strategy):
         lab.drop_workflow("run-1")
     lab.add_run("repeated", *SUPERSEDED, tcpGeneration="1")
     text = lab.cli("explain").text
-    assert re.match(r"The (rollout of .*|last run) was stopped.* \[stopped\]\n", text)
+    assert text.startswith("The rollout of MachineDeployment w was stopped")
     assert all(part in text for part in ("hook purge", "--after-machine", "capi-rollout submit"))
 
 
