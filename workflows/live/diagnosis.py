@@ -122,5 +122,7 @@ def _typed(remedy: Remedy) -> object:
     """Return a remedy's commands, or the text of a step without one. Flags that change no run do not count."""
     steps: list[object] = [step.action or step.text for step in remedy.steps]
     if remedy.run and remedy.last_step.action:
-        steps[-1] = replace(remedy.run, namespace="", acknowledge=False, watch=False)
+        run = replace(remedy.run, namespace="", acknowledge=False, watch=False)
+        # After a fix, any ordinary run is the same way out, however a rule has scoped it.
+        steps[-1] = replace(run, scope="", pools=()) if remedy.first and remedy.start else run
     return tuple(steps)

@@ -67,16 +67,16 @@ def build_advice(
     findings = diagnose(situation, storage, (*holders, *earlier_failure_notices(situation)))
     problems = [finding for finding in findings if finding.is_problem]
 
-    lines = [] if problems else [as_sentence(describe_rollout(situation, findings))]
-    for finding in findings:
-        lines += _lines_of(finding)
+    leading = problems[0] if problems else describe_rollout(situation, findings)
+    lines = [line for finding in (leading, *findings) for line in _lines_of(finding)]
     # The finding about a late machine has no rule, and states the machine's condition.
     described = {finding.machine for finding in findings if not finding.rule}
     machines = [machine for machine in machines_in_transition(situation.poll) if machine.name not in described]
     headline, *details = dict.fromkeys((*lines, *machine_lines(situation, machines), *progress_lines(situation)))
 
+    sentence = as_sentence(headline)
     return Advice(
-        headline=headline,
+        headline=sentence.removesuffix(".") if leading.rule else sentence,
         remedies=_remedies(situation, findings),
         avoid=tuple(dict.fromkeys(line for problem in problems for line in problem.avoid)),
         details=tuple(details),
@@ -87,8 +87,7 @@ def build_advice(
 def _lines_of(finding: Finding) -> list[str]:
     """Return a line for each clause of the cause and the impact. The first cites the rule, as in `[budget]`."""
     first, *rest = split_clauses(finding.cause) or [""]
-    sentence = as_sentence(first)
-    return [sentence[:-1] + rule_tag(finding) if finding.rule else sentence, *rest, *split_clauses(finding.impact)]
+    return [first + rule_tag(finding), *rest, *split_clauses(finding.impact)]
 
 
 def _remedies(situation: Situation, findings: Sequence[Finding]) -> tuple[Remedy, ...]:

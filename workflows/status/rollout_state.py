@@ -22,7 +22,7 @@ from guards.core.verdict import Finding, Wait
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.messages.rules import look_up_rule
-from guards.shared.messages.text import as_headline, printable, split_clauses
+from guards.shared.messages.text import printable, split_clauses
 from workflows.live.gate import exempt_deployment_names
 from workflows.live.output.screen import format_rough_duration
 from workflows.live.output.status_builder import build_time_left
@@ -36,23 +36,31 @@ _MAX_MACHINE_GROUPS = 5  # of machines with the same state; the other machines a
 _MAX_CLAUSES_PER_GROUP = 5
 
 
-def describe_rollout(situation: Situation, notices: Sequence[Finding]) -> str:
-    """Return one sentence on what the rollout is doing while nothing is wrong.
+def describe_rollout(situation: Situation, notices: Sequence[Finding]) -> Finding:
+    """Return what the rollout is doing while nothing needs an operator.
 
     The first of these that exists is described: a run that is not working yet or any more, a machine in transition,
     a wait, a controller's back-off, or other unfinished work.
     """
     if state := _why_not_supervising(situation.active_run):
-        return state
+        return Finding("", state)
     if busy_machines := machines_in_transition(situation.poll):
         featured = _pick_headline_machine(situation, busy_machines)
         lead = "No rollout is in progress, but" if _is_only_down(situation) else "The rollout is in progress:"
-        return f"{lead} {featured.name} is {describe_machine_state(situation, featured)}"
+        return Finding("", f"{lead} {featured.name} is {describe_machine_state(situation, featured)}")
     if wait := next(current_waits(situation), None):
-        return _describe_wait(wait)
+        if _reports_a_fault(wait):
+            return wait.finding
+        awaited = look_up_rule(wait.rule).waiting_for_phrase or "its preconditions"
+        return Finding("", f"The rollout is waiting for {awaited}")
     if any(notice.rule == "back-off" for notice in notices):
-        return "The rollout is waiting for a controller to retry"
-    return _describe_quiet_state(situation)
+        return Finding("", "The rollout is waiting for a controller to retry")
+    return Finding("", _describe_quiet_state(situation))
+
+
+def _reports_a_fault(wait: Wait) -> bool:
+    """Return whether the wait is for workloads that do not work, or cannot be read."""
+    return wait.rule in ("workload", "baseline") and not is_routine_wait(wait)
 
 
 def _describe_quiet_state(situation: Situation) -> str:
@@ -81,14 +89,6 @@ def _is_only_down(situation: Situation) -> bool:
         return False
     machines = situation.poll.machines
     return all(machine_phase(each) in (Phase.DONE, Phase.NOT_READY) and not each.outdated_reasons for each in machines)
-
-
-def _describe_wait(wait: Wait) -> str:
-    if wait.rule == "workload" and not is_routine_wait(wait):
-        return as_headline(wait.text)
-    if wait.rule == "baseline" and not is_routine_wait(wait):
-        return as_headline(wait.reason)
-    return f"The rollout is waiting for {look_up_rule(wait.rule).waiting_for_phrase or 'its preconditions'}"
 
 
 def _pick_headline_machine(situation: Situation, machines: Sequence[Machine]) -> Machine:

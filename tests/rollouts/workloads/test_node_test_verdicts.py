@@ -93,8 +93,10 @@ def test_explain_leads_with_every_test_that_works_nowhere(stuck_after):
     advice, prompt = cli(site, "explain"), cli(site, "gate skip --workloads --yes")
     site.end_processes()
 
-    assert advice.startswith("These node tests pass on no Ready Node: peers, api, dns, resolver, kubelet.")
-    assert "the API server cannot read logs" in advice
+    assert (
+        "these node tests pass on no Ready Node: peers, api, dns, resolver, kubelet" in advice.partition("What to")[0]
+    )
+    assert advice.count("the API server cannot read logs") == 1
     assert re.search(r"nodeTest: false, and run install Then stop the run: .* capi-rollout submit", advice)
     assert all(f"node test {test} on every Node" in prompt for test in (*POD_TESTS, "kubelet"))
 

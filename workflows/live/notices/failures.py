@@ -130,7 +130,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     if failure.has_hook_failed or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (find_cause_remedy(command),)
 
-    current_remedies = list(suggest_remedies(situation.poll))
+    current_remedies = list(suggest_remedies(situation.poll_with_run_scope))
     if can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
         current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
     return (*current_remedies, *stored_remedies)

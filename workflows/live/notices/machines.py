@@ -85,7 +85,7 @@ def last_copy_notices(situation: Situation) -> Iterator[Finding]:
             f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
             level=Level.WARNING,
             impact="No run removes such a machine unless you name it.",
-            remedies=suggest_remedies(situation.poll),
+            remedies=suggest_remedies(situation.poll_with_run_scope),
         )
 
 
@@ -142,7 +142,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     if delay is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
     if delay is Delay.STALLED or has_failed:
-        stall_remedies = suggest_remedies(poll, active=bool(situation.active_run))
+        stall_remedies = suggest_remedies(situation.poll_with_run_scope, active=bool(situation.active_run))
 
     return Finding(
         "",

@@ -96,7 +96,7 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
         "The rollout of MachineDeployment storage was stopped",
         "the afterMachine hooks of storage-1",
     ),
-    "check": (failing_check, "storage-2 is held: check storage is failing", "--replace storage-4"),
+    "check": (failing_check, "storage-2 is held: check storage does not pass", "--replace storage-4"),
     "failed run": (failed_run, f"Run {RUN} failed: control-plane: no progress", f"{SUBMIT} --acknowledge"),
     "deadlock": (deadlock, f"waits for {SECOND}-3 to become available [deadlock]", "lost, set replicas"),
     "refused": (lost_host, f"{SECOND}-3 down and not being replaced, budget 1 is already used up", "If the host of"),
