@@ -25,6 +25,7 @@ from guards.kube.fields import get_annotation, get_int, get_str
 from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret_name
 from guards.shared.messages.cli_hints import MACHINES
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.naming import CLUSTER_LABEL
 from guards.storage.volumes import NODE
 from workflows.terminal.problem import CommandError
@@ -78,7 +79,7 @@ class WorkloadCluster:
         machines = {identity for identity in identities if identity is not None}
         if not machines:
             command = f"kubectl -n {self.namespace} get {MACHINES} -l {selector}"
-            raise CommandError(Exit.REFUSED, f"Cluster {self} has no Machine with a Node. Next: {command}")
+            raise CommandError(Exit.REFUSED, f"Cluster {self} has no Machine with a Node", command_remedy(command))
 
         with ExitStack() as stack:
             if kubeconfig or context:

@@ -32,7 +32,7 @@ from workflows.terminal.options import load_site
 from workflows.terminal.problem import CommandError
 
 _NO_IMAGE_MESSAGE = """\
-this build has no step image, because it is not a released wheel. Nothing was changed. Next: in a clone, build one \
+no step image is known. Nothing was changed. Next: in a clone, build one \
 for the architectures of the management cluster's Nodes (docs/install.md), and repeat this command with --image"""
 
 

@@ -16,6 +16,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
+from guards.shared.messages.remedies import command_remedy
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.shared.releases import ARGO_SECURITY_RELEASES, KUBERNETES
 from workflows.doctor import access as stored_access
@@ -164,7 +165,7 @@ def _require_namespaces(client: Client, site: Site, flags: config.InstallFlags, 
     for name in required_namespaces:
         if management.is_namespace_missing(client, name):
             cause = f"namespace {name} does not exist. Nothing was changed"
-            raise CommandError(Exit.REFUSED, f"{cause}. Next: kubectl create namespace {name}")
+            raise CommandError(Exit.REFUSED, cause, command_remedy(f"kubectl create namespace {name}"))
 
 
 def _require_supported_versions(facts: DoctorFacts, path: Path) -> list[str]:

@@ -1,14 +1,18 @@
 """`--replace` of a control-plane machine: the evidence before the delete, and the member that it can leave behind."""
 
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from guards.core.evidence import NoAnswerReason
+from guards.shared.messages.layout import is_command_line
+from guards.shared.naming import HOSTS_FOLDER
 from guards.simulator import etcd_faults, faults
 from guards.simulator.admission import ETCD_HOOK
 from guards.simulator.timing import NEVER
 from guards.talos.ports import NoCredential
+from guards.talos.talosconfig import load_talosconfig
 from tests.rollouts.workloads.test_from_the_rules import Kubelets
 from tests.support.rollouts.harness import Cluster, Run
 from tests.support.rollouts.replacing import attend, replace_machine
@@ -127,6 +131,20 @@ def test_talos_without_the_credential_is_refused(provider):
     cluster.talos.credential_error = NoCredential("no talosconfig")
     replace_machine(cluster, "cp-2").refused("replace")
     assert not cluster.removed
+
+
+def test_missing_credential_is_named_by_its_key_and_the_commands_that_store_it_come_first():
+    cluster = Cluster(provider="talos")
+    with pytest.raises(NoCredential) as missing:
+        load_talosconfig(Path(HOSTS_FOLDER, "default.homelab"), cluster.now())
+    cluster.talos.credential_error = missing.value
+    lines = replace_machine(cluster, "cp-2").log.splitlines()
+    assert lines[1].endswith("it can lose cp-2: the Talos Secret has no key default.homelab [replace]")
+    issue, store, repeat = (line.strip() for line in lines if is_command_line(line))
+    assert issue.startswith("talosctl ")
+    assert "create secret generic capi-rollout-talos --from-file=default.homelab" in store
+    assert "--replace cp-2" in repeat
+    assert "/var/run" not in "".join(lines)
 
 
 @pytest.mark.parametrize(("provider", "name"), [("kubeadm", "cp-2"), ("talos", "w-2")])

@@ -42,7 +42,7 @@ from guards.core.run_state import RunState
 from guards.core.verdict import Finding
 from guards.core.wording import commands
 from guards.parameters import Scope
-from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy
+from guards.shared.messages.remedies import Remedy, new_run_remedy, safe_remedy, suggest_rerun
 from guards.shared.runs import RunKind
 
 
@@ -201,8 +201,8 @@ def with_annotation_remedy(poll: Poll, means: Means, finding: Finding) -> Findin
     return replace(finding, remedies=(replace(again, loss=mark.loss),))
 
 
-def _refusal(text: str, remedy: Remedy) -> Finding:
-    return Finding("replace", text, remedies=(remedy,))
+def _refusal(text: str, *remedies: Remedy) -> Finding:
+    return Finding("replace", text, remedies=remedies)
 
 
 def _permit_refusals(poll: Poll, means: Means) -> Iterator[Finding]:
@@ -232,6 +232,7 @@ def _go_ahead_refusals(poll: Poll, means: Means) -> Iterator[Finding]:
         yield _refusal(
             f"etcd cannot be asked whether it can lose {machine.name}: {problem}",
             commands.store_talosconfig_remedy(poll.parameters),
+            suggest_rerun(commands.submit(poll), f"replace {machine.name}"),
         )
 
 
