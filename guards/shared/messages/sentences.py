@@ -10,7 +10,7 @@ Connecting words let an operator tell alternatives from follow-ups, and see whic
 
 import re
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Protocol
 
@@ -161,23 +161,6 @@ def _unnest(text: str) -> str:
     return text
 
 
-def separate_commands(finding: FindingLike) -> tuple[str, tuple[str, ...]]:
-    """Return a finding's text and, separately, its commands. The text refers to them as in `command 2 below`.
-
-    The caller can then wrap the text, and print each command on one line so that it can be copied.
-    """
-    all_commands = chain.from_iterable(remedy.commands for remedy in sort_by_risk(finding.remedies))
-    commands = tuple(dict.fromkeys(all_commands))
-
-    def reference(command: str) -> str:
-        if len(commands) == 1:
-            return "the command below"
-        return f"command {commands.index(command) + 1} below"
-
-    advice = "".join(_format_remedies([finding.remedies], format_command=reference))
-    return with_subject(finding, finding.text) + advice, commands
-
-
 def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> str:
     """Return the suffix of a status message that lists the commands to pause the rollout. Empty if there are none."""
     if not commands:
@@ -224,14 +207,12 @@ def _byte_length(text: str) -> int:
     return len(text.encode())
 
 
-def _format_remedies(
-    remedies_per_finding: Sequence[Sequence[Remedy]], format_command: Callable[[str], str]
-) -> Iterator[str]:
-    """Yield the text of each remedy. `format_command` returns what to print for a command."""
+def _format_remedies(remedies_per_finding: Sequence[Sequence[Remedy]]) -> Iterator[str]:
+    """Yield the text of each remedy."""
     for words, remedy in with_connecting_words(remedies_per_finding):
         steps = []
         for text, commands in group_instructions(remedy):
-            command_line = "; ".join(format_command(command) for command in commands)
+            command_line = "; ".join(commands)
             steps.append(": ".join(part for part in (text, command_line) if part))
         yield f"; {words}{'; '.join(steps)}"
 
