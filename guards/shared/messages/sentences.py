@@ -56,7 +56,7 @@ def format_error(cause: str, remedies: Sequence[Remedy]) -> str:
     """Return `CAUSE. Next: REMEDIES` as the text of an exception, or only the cause if there is no remedy."""
     if not remedies:
         return cause
-    advice = "".join(_format_remedies([remedies], format_command=str)).removeprefix("; next: ")
+    advice = "".join(_format_remedies([remedies])).removeprefix("; next: ")
     return f"{cause}{'' if cause.endswith(('.', '?')) else '.'} Next: {advice}"
 
 
@@ -179,7 +179,7 @@ def format_pause_commands(commands: Sequence[str], limit: int = UNLIMITED) -> st
 
 def _join_within_limit(cause: str, remedies_per_finding: Sequence[Sequence[Remedy]], limit: int) -> str:
     """Join the cause and the remedies within `limit` bytes. Drop remedies from the end, and then shorten the cause."""
-    parts = list(_format_remedies(remedies_per_finding, format_command=str))
+    parts = list(_format_remedies(remedies_per_finding))
     # Long remedies must not crowd out the cause, so it keeps up to a third of the space.
     reserved_for_cause = min(_byte_length(cause), limit // 3)
     advice_limit = limit - reserved_for_cause
