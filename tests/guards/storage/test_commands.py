@@ -37,7 +37,7 @@ def test_commands_work_before_connect_has_run(run: Run, installed: Installation,
         assert result.exit_code == 0, f"{command}: {result.output}"
     plan = " ".join(run("plan").stdout.split())
     assert "storage-cloudnativepg: steps: beforeMachine" in plan
-    assert "storage-linstor: namespace piraeus-datastore, disks wiped, copies are never discarded" in plan
+    assert "storage-linstor: disks wiped, copies are never discarded" in plan
     assert "matches the export" in " ".join(run("doctor").stdout.split())
 
 

@@ -69,7 +69,7 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
 def test_references_that_cannot_be_checked_share_one_warning(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, OUTSIDE, {"lab/all.yaml": POOLS.replace("homelab-v1", "homelab-v2")}))
     (warning,) = [each for each in found.insights if each.rule == "reference"]
-    assert (warning.level, warning.cause.count("default/homelab") > 1) == ("warning", True)
+    assert (warning.level, "applied from outside this tree" in warning.cause) == ("warning", True)
     assert "MetalMachineTemplate default/homelab" in warning.cause
 
 
