@@ -122,11 +122,8 @@ def _live_start(preview: RunPreview) -> Start | None:
     if not scopes:
         return START_WITHOUT_PERMITS if _rolls_by_itself(changed_pools) else None
 
-    # Both have a finding of their own, with the command.
-    if stopped_pools_with_work(poll, situation.request_record):
+    if stopped_pools_with_work(poll, situation.request_record):  # the stop's finding has the command
         return Start(by=Starter.PERSON, text="A stop holds the machines until you end it.")
-    if poll.snapshot.cluster.hold_annotation is not None:
-        return Start(by=Starter.PERSON, text="The Cluster's hold annotation keeps every run from starting.")
 
     is_watched = is_control_plane_watched(poll.parameters.control_plane_provider, poll.pools)
     commit = GatedCommit(

@@ -5,7 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from guards.shared.naming import HOLD_ANNOTATION
+from guards.core.request_record import Stop
+from guards.parameters import SCOPES
+from guards.shared.preconditions import PER_MACHINE_RULES
 from tests.support.plan.enforced import GATED, change, gated_commit, planned
 from tests.support.plan.removals import outputs
 from tests.support.status.world import Person, parameters, reader
@@ -109,30 +111,36 @@ def test_bump_of_a_site_with_many_settings_fits_on_one_screen(tmp_path: Path) ->
             assert fact in form
 
 
-def live_plan(folder: Path, *, is_held: bool = False, **given: str):
+def live_plan(folder: Path, *, is_stopped: bool = False, **given: str):
     world = Person(cluster="homelab", workers={"homelab-workers": 60, "homelab-storage": 3}, enforce=True)
     world.nodes = []
     live = replace(reader(world), mode=DetectedMode(is_enforcing=True))
     asked = live.poller.observer.parameters = parameters(enforce="true", **given)
     preview = preview_run(live, asked, gated_commit(folder, pool="", version="v1.35.0"))
-    if is_held:
-        snapshot = preview.poll.snapshot
-        cluster = replace(snapshot.cluster, rollout_annotations={HOLD_ANNOTATION: "maintenance"})
-        poll = replace(preview.poll, snapshot=replace(snapshot, cluster=cluster))
-        preview = replace(preview, situation=replace(preview.situation, poll=poll))
+    if is_stopped:
+        record = replace(preview.present.request_record, stop=Stop(scopes=SCOPES))
+        situation, present = (replace(each, request_record=record) for each in (preview.situation, preview.present))
+        preview = replace(preview, situation=situation, present=present)
     return build_live_plan(preview)
 
 
 def test_bump_of_a_large_live_cluster_fits_on_one_screen_and_names_its_first_machines(tmp_path: Path) -> None:
-    storage = '[{"kind": "rook", "disks": "wiped", "namespace": "rook-ceph"}]'
-    plan = live_plan(tmp_path, automaticRuns="continue", windows="sat 22:00 6h", storage=storage)
+    plan = live_plan(tmp_path, automaticRuns="continue", windows="sat 22:00 6h", preconditions="references,images")
     lines = [line for line, _ in render_plan(plan, 100)]
     assert len(lines) <= 30, "\n".join(lines)
     assert "  in this order: homelab-cp-1, homelab-cp-2, homelab-cp-3" in lines
     assert len(format_replacement_order(plan).split()) == 66
-    assert plan.course.start.by == "trigger"
+    assert (plan.course.start.by, [each.cause for each in plan.insights if each.is_problem]) == ("trigger", [])
 
 
-def test_no_run_is_promised_to_a_cluster_with_the_hold_annotation(tmp_path: Path) -> None:
-    start = live_plan(tmp_path, is_held=True, automaticRuns="continue").course.start
-    assert start is None or start.by == "person"
+def test_live_preview_reads_the_volumes_of_the_machines_that_the_commit_replaces(tmp_path: Path) -> None:
+    plan = live_plan(tmp_path, preconditions="localVolumes")
+    causes = [each.cause for each in plan.insights if each.rule in PER_MACHINE_RULES]
+    assert causes
+    assert all("no applied WorkflowTemplate names Secret" in cause for cause in causes), causes
+
+
+def test_no_run_is_promised_to_a_stopped_cluster(tmp_path: Path) -> None:
+    plan = live_plan(tmp_path, is_stopped=True, automaticRuns="continue")
+    assert plan.course.start.by == "person"
+    assert [(each.rule, len(each.commands)) for each in plan.insights if each.commands] == [("stopped", 1)]
