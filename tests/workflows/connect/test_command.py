@@ -274,7 +274,7 @@ def test_token_that_is_never_issued_names_the_controller_manager(world: World) -
 def test_refusal_that_quotes_the_secret_is_not_shown_and_a_repeat_finishes(world: World, code: int) -> None:
     world.management.refusals["POST", "secrets"] = code
     said = world.run("connect").stderr
-    assert f"cannot create Secret argo/{KUBECONFIGS_SECRET}: HTTP {code}. Next:" in said
+    assert f"cannot create Secret argo/{KUBECONFIGS_SECRET}: HTTP {code}\nNext:" in said
     assert "denied" not in said
     world.management.refusals.clear()
     assert len(json.loads(world.connect("-o", "json").stdout)["changes"]) == 1
