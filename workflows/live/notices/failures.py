@@ -13,7 +13,6 @@ git. The advice depends on the first of these cases that applies:
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.verdict import Decision, Finding, Level
 from guards.core.wording.commands import DOCTOR_COMMAND, find_cause_remedy
@@ -130,7 +129,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
     if failure.has_hook_failed or failure.exit not in (Exit.REFUSED, Exit.TIMED_OUT):
         return stored_remedies or (find_cause_remedy(command),)
 
-    current_remedies = list(suggest_remedies(situation.poll_with_run_scope))
+    current_remedies = list(situation.machine_remedies)
     if can_progress(situation.poll):  # another run could make progress, so a risky remedy is not justified
         current_remedies = [remedy for remedy in current_remedies if remedy.loss is Risk.NOTHING]
     return (*current_remedies, *stored_remedies)

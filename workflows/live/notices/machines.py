@@ -11,7 +11,6 @@ from guards.core.advice.diagnoses.deletions import deletion_findings
 from guards.core.advice.diagnoses.new_machines import may_come_up
 from guards.core.advice.remedies.etcd_members import faulty_member_findings
 from guards.core.advice.remedies.held_workers import announce_deletion, held_worker_findings
-from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.conditions.maintenance import machines_in_maintenance
 from guards.core.gate.machines.damage import recorded_last_copies
 from guards.core.gate.machines.health import ready_condition_age
@@ -85,7 +84,7 @@ def last_copy_notices(situation: Situation) -> Iterator[Finding]:
             f"{names_with_verb(down_machines)} down, and may hold the last copy of some data",
             level=Level.WARNING,
             impact="No run removes such a machine unless you name it.",
-            remedies=suggest_remedies(situation.poll_with_run_scope),
+            remedies=situation.machine_remedies,
         )
 
 
@@ -142,7 +141,7 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
     if delay is Delay.STALLED:
         impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
     if delay is Delay.STALLED or has_failed:
-        stall_remedies = suggest_remedies(situation.poll_with_run_scope, active=bool(situation.active_run))
+        stall_remedies = situation.machine_remedies
 
     return Finding(
         "",

@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 from guards.core.advice.diagnoses.new_machines import is_starting
 from guards.core.advice.remedies.pause_commands import pause_commands
-from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.gate.plan import plan
 from guards.core.poll import find_unavailable_machines
 from guards.core.rollout.rules.budget import find_budget_violations
@@ -78,7 +77,7 @@ def _as_violation(situation: Situation, violation: Finding) -> Finding:
     # A machine that is still starting needs no repair.
     down = [machine for machine in find_unavailable_machines(poll.snapshot) if not is_starting(poll, machine)]
     inspection = inspection_remedy("repair the unavailable machines", describe_machines(poll, *down) if down else "")
-    remedies = suggest_remedies(situation.poll_with_run_scope, active=bool(situation.active_run)) or (inspection,)
+    remedies = situation.machine_remedies or (inspection,)
     avoid = (_DO_NOT_DELETE, *_warn_against_new_run(situation, remedies))
 
     impact = "No run permits removing an available machine." if are_all_pools_gated(poll.snapshot) else ""
