@@ -122,7 +122,7 @@ def _failure_remedies(situation: Situation, failure: RunFailure) -> tuple[Remedy
         stored_remedies = tuple(remedy for remedy in stored_remedies if remedy.purpose is not Purpose.RERUN)
     if failure.needs_commit:
         if not stored_remedies:
-            stored_remedies = (safe_remedy("correct or revert the change in git, and sync it"),)
+            stored_remedies = (safe_remedy("correct the spec in git, and sync it"),)
         verification = Remedy("check that a run can start", command, Risk.NOTHING, purpose=Purpose.RERUN)
         return (*stored_remedies, verification)
     # Repairing machines does not help after a failed hook, or after an error such as a missing permission.
