@@ -119,7 +119,7 @@ def test_self_hosted_renovate_opens_pull_requests_that_pass_verify(lab: Lab) -> 
     assert lab.check_out("kubernetes-1.36.x") == ["version: v1.36.0 # Kubernetes"]
     assert "minor-skip" in lab.cli("verify", ".", code=3)
     lab.check_out("kubernetes-1.37.x")  # too new for this Talos, so the bot's export has failed
-    assert "does not match rollout.yaml" in lab.cli("verify", ".", code=3)
+    assert "cannot be exported" in lab.cli("verify", ".", code=3)
 
     assert lab.check_out(image_branch(branches)) == ['tag: "0.3.1"']
     assert " export --image" in lab.cli("verify", ".", code=3)
