@@ -603,7 +603,7 @@ reference:
   do: Add the object, or correct the name. If you manage it elsewhere, check that it exists. Replace `serverRef` with [a
     ServerClass](hosts.md#templates-with-serverref). Keep a template with `nodeReuse` until its machines are replaced.
 safeguard:
-  means: The commit removes a cluster's last window, an approval, `trigger: false`, `storage` or `checks` from `rollout.yaml`.
+  means: "The commit removes a cluster's last window, an approval, `trigger: false`, `storage` or `checks` from `rollout.yaml`."
   do: Restore the key, unless you mean to **give up that protection**.
 secret-build:
   means: An encrypted Secret would not reach the cluster, or would arrive still encrypted.
