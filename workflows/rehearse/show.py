@@ -286,7 +286,7 @@ def _advice_lines(lines: Iterable[str], width: int) -> Iterator[StyledLine]:
 
 def _first_finding_per_rule(rehearsal: Rehearsal) -> Iterator[tuple[Line, Finding]]:
     """Yield the first finding of each rule that is neither routine nor among the causes of the result."""
-    rules_seen = {cause.rule for cause in rehearsal.result.causes}
+    rules_seen: set[str] = {cause.rule for cause in rehearsal.result.causes}
     rules_seen.update(_ROUTINE_RULES if rehearsal.enforce else ())
     if timedelta(0) < rehearsal.sync_period <= _ROUTINE_BACK_OFF:
         rules_seen.add("back-off")

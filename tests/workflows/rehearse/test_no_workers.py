@@ -55,6 +55,7 @@ def test_export_names_the_files_of_the_first_workers_and_warns_when_the_last_go(
     assert all(name in added.stderr.partition("is yours and lacks")[2] for name in WORKER_FILES)
 
     edit_cluster(folder, workers=[])
+    assert run("verify", ".").exit_code == Exit.REFUSED, "the export is stale"
     removed = run("export")
     assert "removes every machine of MachineDeployment default/homelab-workers" in " ".join(removed.stderr.split())
     assert not any((folder / OVERLAY / name).exists() for name in WORKER_FILES)
