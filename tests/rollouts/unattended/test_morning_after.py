@@ -42,12 +42,13 @@ def expire_events(cluster) -> None:
 
 
 def assert_still_told(cli: Command, evening: dict, cause: str) -> None:
-    name, report, details = evening["run"]["name"], cli("report"), cli("explain")["details"]
+    name, report, advice = evening["run"]["name"], cli("report"), cli("explain")
+    lines = [advice["headline"], *advice["details"]]
     assert (report["run"]["name"], report["run"]["reason"]) == (name, evening["run"]["reason"])
     assert {key: report[key] for key in TIMELINE} == {key: evening[key] for key in TIMELINE}
     assert cause in report["run"]["reason"]
-    (position,) = (index for index, line in enumerate(details) if name in line)
-    assert any(cause in line for line in details[position:] + details[:1]), details
+    (position,) = (index for index, line in enumerate(lines) if name in line)
+    assert any(cause in line for line in lines[position:] + lines[:1]), lines
 
 
 # Each failure returns words of its cause.
