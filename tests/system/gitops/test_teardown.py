@@ -130,7 +130,7 @@ def test_argo_cd_cannot_prune_the_namespace_but_can_uninstall_and_tear_down(site
     as_documented = {"spec": {"syncPolicy": {"automated": {"prune": False}}}}
     lab.management.patch("applications", CLUSTER, as_documented, gitops.NAMESPACE)
     drop_cluster(repository, lab.namespace)
-    assert is_refused(repository) == [False, True]  # the Application is not in git, so `plan` assumes that it prunes
+    assert is_refused(repository) == [True, True]  # the Application is not in git, so both assume that it prunes
     revision = push()
     wait_for("Argo CD to see the commit", lambda: argocd.statuses()[CLUSTER]["sync"]["revision"] == revision)
     delete_cluster(lab, repository)

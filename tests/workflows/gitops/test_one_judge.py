@@ -168,6 +168,14 @@ def test_rejected_scale_down_fails_before_the_commit_on_the_branch_and_after_the
     assert ("gate open" in finding["text"], "gate open" in finding["next"]) == (True, False)
 
 
+@pytest.mark.usefixtures("branch")
+def test_stale_export_makes_only_the_plan_of_its_own_range_infeasible() -> None:
+    EDITS["another window"].apply()
+    assert errors(plan()[1]) == errors(verify()[1]) == {"export"}
+    written(committed(Path()), {"README.md": "Notes\n"})
+    assert (plan("HEAD"), errors(verify()[1])) == ((0, {("export", "warning")}), {"export"})
+
+
 def metal3(workers: str | None, control_plane: str | None = None, hosts: str | None = None, size: int = 3) -> str:
     """Return a kubeadm cluster whose templates, and whose host, have these cleaning modes."""
     *others, pool_of_control_plane, pool_of_workers = parts.cluster("lab")

@@ -25,7 +25,7 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.model import ClusterKey, PoolChange
 from workflows.gitops.changes.new_gates import check_gate_comes_first
 from workflows.gitops.findings import Severity, VerifyFinding
-from workflows.gitops.notices.caused import FindingsByRule, find_new_findings
+from workflows.gitops.notices.caused import FindingsByRule, find_new_findings, fingerprint
 from workflows.gitops.notices.missing_templates import MissingTemplate
 from workflows.gitops.notices.no_effect import find_ineffective_edits
 from workflows.gitops.notices.relevance import classify_build_problems
@@ -131,12 +131,18 @@ def _tree_candidates(
         for finding in findings_by_rule[rule]:
             yield CandidateFinding(finding, is_relevant=bool(rollouts) or finding.subject in changed_objects)
 
-    # A missing gate and a stale export always count. If they counted only once a pool changes, that could be too late.
+    # A pool that the gate misses is always shown. If it were shown only once it changes, that could be too late.
     for rule in (gate.check_gate_coverage, synced_gate.check_gate_is_synced):
         for finding in findings_by_rule[rule]:
             yield CandidateFinding(finding, is_relevant=True)
-    for finding in exported.check_exports(after, before if base_revision else None):
-        yield CandidateFinding(_at_first_edit(finding, after, before), is_relevant=True)
+
+    # So is a stale export, but it prevents only the range that causes it.
+    if stale := list(exported.check_exports(after, before if base_revision else None)):
+        old = exported.check_exports(before, None) if tracer.git_range.changed_files else stale
+        old_fingerprints = set(map(fingerprint, old))
+        for finding in stale:
+            is_old = fingerprint(finding) in old_fingerprints
+            yield CandidateFinding(_at_first_edit(finding, after, before), is_relevant=True, is_tolerated=is_old)
 
 
 def _at_first_edit(finding: VerifyFinding, after: Tree, before: Tree) -> VerifyFinding:

@@ -56,7 +56,7 @@ class _ClusterParts:
         self._before = before
 
     def may_be_affected_by(self, finding: VerifyFinding) -> bool:
-        if not self._objects or finding.subject == ARGO_CD_CONFIG_MAP:  # its settings apply to every build
+        if not self._shows_a_cluster or finding.subject == ARGO_CD_CONFIG_MAP:  # its settings apply to every build
             return True
         appliers = self._find_appliers(finding)
         if finding.object_kind == "Secret":
@@ -72,6 +72,11 @@ class _ClusterParts:
         # The files of a plain folder are not known to be applied together.
         builds = [applier for applier in appliers if not applier.display_name.startswith("folder ")]
         return any(map(self._is_needed, builds)) or self._may_define_a_cluster(finding.place.path)
+
+    @cached_property
+    def _shows_a_cluster(self) -> bool:
+        """Whether a cluster is deployed. If none is, any error may be what hides it."""
+        return any(has_machines(item) for _, item in self._tree.checked_objects)
 
     @cached_property
     def _objects(self) -> list[Object]:
@@ -106,8 +111,8 @@ class _ClusterParts:
     def _is_needed(self, applier: Applier) -> bool:
         if applier.display_name in self._applier_labels or self._lists_a_relevant_file(applier):
             return True
-        if not applier.file_paths:  # its path is missing, and may be meant for a pool that nothing else deploys
-            return any(has_machines(item) and not each.manifest for each, item in self._tree.applied_objects)
+        if not applier.file_paths:  # its path is missing, so only the earlier commit can show what it applies
+            return not any(old.file_paths for old in self._before.appliers if old.identity == applier.identity)
         written = [item for item in self._tree.raw_objects if item.file_path in applier.file_paths]
         return any(
             item.name in self._names or (item.namespace or applier.default_namespace or None) in self._namespaces
