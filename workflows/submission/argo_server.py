@@ -156,13 +156,14 @@ class ArgoServer:
         request.
         """
         outcomes: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        headers: dict[str, Any] = {"Authorization": self._service.token, "Content-Type": "application/json"}
 
         def send() -> None:
             try:
                 response = self._service.session.request(
                     "POST" if body else "GET",
                     f"{self.connection.server_url}/api/v1/{path}",
-                    headers={"Authorization": self._service.token, "Content-Type": "application/json"},
+                    headers=headers,
                     data=body,
                     verify=self._service.verify_ssl,
                     cert=self._service.client_certs,

@@ -17,7 +17,6 @@ class Case(NamedTuple):
     name: str
     arguments: tuple[str, ...]
     times: int = 5
-    target: str = "-"
 
 
 def _simulate(**options: object) -> tuple[str, ...]:
@@ -30,13 +29,13 @@ def _rehearse(*words: str) -> tuple[str, ...]:
 
 WORKERS = "homelab-workers"
 SMALL = (
-    Case("simulate the example, 7 machines", _simulate(), target="2 times"),
-    Case("rehearse the example, --site rollout.yaml", _rehearse("--site", "rollout.yaml"), target="2 times"),
+    Case("simulate the example, 7 machines", _simulate()),
+    Case("rehearse the example, --site rollout.yaml", _rehearse("--site", "rollout.yaml")),
     Case("rehearse healthy --no-enforce", _rehearse("healthy", "--no-enforce")),
 )
 LARGE = (
     Case("simulate 70 machines in three pools", _simulate(pools={WORKERS: 40, "gpu": 9, "edge": 18}), times=1),
-    Case("simulate 163 machines", _simulate(pools={WORKERS: 160}), times=1, target="4 times"),
+    Case("simulate 163 machines", _simulate(pools={WORKERS: 160}), times=1),
 )
 
 
@@ -51,14 +50,14 @@ def cpu_seconds(checkout: Path, arguments: tuple[str, ...]) -> float:
 def compare(other: Path, case: Case) -> Row:
     pairs = [(cpu_seconds(other, case.arguments), cpu_seconds(ROOT, case.arguments)) for _ in range(case.times)]
     before, after = map(min, zip(*pairs, strict=True))
-    return Row(case.name, f"{before:.2f} s, {after:.2f} s: {before / after:.1f} times", case.target)
+    return Row(case.name, f"{before:.2f} s, {after:.2f} s: {before / after:.1f} times", "")
 
 
 def main(other: str, word: str = "") -> None:
     checkout = Path(other).absolute()
     for folder in (checkout, ROOT):
         cpu_seconds(folder, _simulate(changed=[]))  # writes the bytecode
-    print(Row("", "that checkout, this one: speed-up", "target"))
+    print(Row("", "that checkout, this one: speed-up", ""))
     for case in (*SMALL, *LARGE):
         if word in case.name:
             print(compare(checkout, case), flush=True)

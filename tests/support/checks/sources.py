@@ -9,7 +9,7 @@ import yaml
 from guards.checks.evaluator import Evaluator
 from guards.kube.api.endpoint import Connection, Endpoint
 from guards.shared.check_specs import Check, ObjectCheck, PrometheusCheck
-from tests.support.api.faulty import Faulty, Reply, Request, reply
+from tests.support.api.faulty import Faulty, Reply, Request, failure, reply
 from tests.support.api.tls import context
 from tests.support.talos.pki import Authority
 
@@ -55,6 +55,7 @@ class Source(Faulty):
     def __init__(self) -> None:
         super().__init__(TLS)
         self.versions["example.org"] = ["v1"]
+        self.script = [failure(404, "not served")]
         self.may: set[tuple[str, str]] = set()
         self.secrets = {(KUBECONFIGS, KEY): self.kubeconfig()}
 

@@ -46,7 +46,7 @@ class World:
         before = self.writes
         result = self.run("connect", *argv)
         assert self.writes == before
-        return result.exit_code, result.stderr.splitlines()[-1]
+        return result.exit_code, result.stderr[result.stderr.lower().rfind("error:") :].strip()
 
     @property
     def writes(self) -> list[str]:

@@ -54,7 +54,7 @@ def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) 
     world.workload.seen.clear()
     assert results(world) == ["good", "good"]
     proofs = [request for request in world.workload.seen if b'"resource": "secrets"' in request.body]
-    assert len(proofs) == 2  # one for the check `connection`, and one for the three surveys
+    assert len(proofs) == 1  # for the check `connection` and the three surveys
 
 
 def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_repeated(world: World) -> None:

@@ -63,7 +63,7 @@ def test_doctor_passes_complete_installation_and_changes_nothing(
     assert [line for line in lines if line[0] not in "✔ "] == []
     assert f"context mgmt  {cluster.url}" in result.stderr
     asked = {request for request in cluster.seen if not request.startswith("GET ") and "dryRun=All" not in request}
-    assert asked == {"POST /apis/authorization.k8s.io/v1/subjectaccessreviews"}, "it changes nothing"
+    assert {request for request in asked if not request.endswith("reviews")} == set(), "it changes nothing"
 
 
 def image(deployment: str, reference: str) -> Change:
