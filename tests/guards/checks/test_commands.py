@@ -107,15 +107,6 @@ def test_rehearse_names_the_checks_that_it_assumes_to_pass(source: Source, clust
     assert "(storage)" in done.stdout
 
 
-def test_rehearse_names_the_maintenance_windows_that_it_ignores(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.chdir(tmp_path)
-    site = yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
-    Path("rollout.yaml").write_text(yaml.safe_dump(site | {"enforce": True, "windows": ["sat 22:00 1m"]}))
-    assert "sat 22:00 1m" in json.loads(cli("rehearse", "--only", "homelab-workers", "-o", "json").stdout)["summary"]
-
-
 def test_plan_warns_that_check_was_not_evaluated_if_cel_library_is_not_installed(
     cluster: Installation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -87,6 +87,13 @@ def test_rehearsal_removes_machines_only_in_the_window(run: Run, folder: Path) -
     assert "starting on a Monday at 00:00 UTC" in rehearsal["summary"]
 
 
+def test_both_refuse_a_window_that_is_too_short_for_a_replacement(run: Run, folder: Path) -> None:
+    path = config(folder, {"workers": [WEB]}, windows=["sat 22:00 1m"])
+    rehearsal, simulated = rehearsed(run, path), simulate(path)
+    assert rehearsal["exit"] == simulated.exit_code == Exit.REFUSED
+    assert ({finding.rule for finding in simulated.findings}, simulated.replaced) == ({"no-window"}, ())
+
+
 def test_chart_leaves_out_the_wait_for_the_first_window(run: Run, folder: Path) -> None:
     path = config(folder, {"workers": [WEB]}, windows=["sat 22:00 6h"])
     chart = run("rehearse", "--site", str(path), "--only", "web", "--compare").stdout
