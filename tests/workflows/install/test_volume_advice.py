@@ -36,7 +36,8 @@ def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_
     choices = printed_lines(outputs["doctor"])
     assert len(choices) == 3
     for command, output in outputs.items():
-        assert printed_lines(output) == choices, command
+        # The last choice gives the data up, so `status` leaves it to `explain`.
+        assert printed_lines(output) == (choices[:2] if command == "status" else choices), command
         assert max(line.count("`- {") for line in output.splitlines()) == 1, command
 
 
