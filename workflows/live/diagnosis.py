@@ -115,7 +115,8 @@ def ways_out(findings: Sequence[Finding]) -> tuple[Remedy, ...]:
         known = ways.setdefault(_typed(remedy), remedy)
         if known.loss is not remedy.loss and not known.finishes_a_revert:
             ways[_typed(remedy)] = remedy  # the riskier ones come later
-    return sort_by_risk(ways.values())
+    # Whatever else is wrong is put right before a stopped rollout continues.
+    return sort_by_risk(sorted(ways.values(), key=lambda remedy: remedy.purpose is Purpose.CONTINUE))
 
 
 def _typed(remedy: Remedy) -> object:

@@ -8,10 +8,9 @@ from collections.abc import Iterator, Sequence
 
 from guards.core.advice.diagnoses.new_machines import may_come_up
 from guards.core.advice.remedies.overdue import remedies_for_wait, undo_hook_remedies
-from guards.core.gate.machines.health import is_down
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.model import Machine
-from guards.core.poll import Poll, find_unavailable_machines
+from guards.core.poll import Poll
 from guards.core.rollout.tracking.attention import may_need_operator
 from guards.core.verdict import Finding
 from guards.core.wording.commands import describe_machines
@@ -21,7 +20,6 @@ from guards.shared.messages.remedies import (
     Remedy,
     inspection_remedy,
     safe_remedy,
-    sort_by_risk,
 )
 from guards.shared.messages.sentences import as_sentence, rule_tag
 from guards.shared.messages.text import split_clauses
@@ -92,14 +90,11 @@ def _lines_of(finding: Finding) -> list[str]:
 
 def _remedies(situation: Situation, findings: Sequence[Finding]) -> tuple[Remedy, ...]:
     """Return the ways out. Add something to inspect if they have nothing."""
-    remedies = list(ways_out(findings))
-    if not any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
-        inspections = _inspection_remedies(situation, [finding for finding in findings if finding.is_problem])
-        remedies = list(ways_out([*findings, Finding("", "", remedies=tuple(inspections))]))
-    poll = situation.poll
-    if any(is_down(machine, poll) for machine in find_unavailable_machines(poll.snapshot)):
-        remedies.sort(key=lambda remedy: remedy.purpose is Purpose.CONTINUE)  # the machine comes first
-    return sort_by_risk(remedies)
+    remedies = ways_out(findings)
+    if any(remedy.purpose is Purpose.INSPECT for remedy in remedies):
+        return remedies
+    inspections = _inspection_remedies(situation, [finding for finding in findings if finding.is_problem])
+    return ways_out([Finding("", "", remedies=(*remedies, *inspections))])
 
 
 def _inspection_remedies(situation: Situation, problems: Sequence[Finding]) -> Iterator[Remedy]:

@@ -33,7 +33,8 @@ def test_plan_and_explain_put_a_broken_machine_before_the_rollout(install):
     site.live(HOUR)
     shown = cli(site, "plan")
     assert "⚠ The rollout of MachineDeployment w was stopped" in shown
-    assert (shown.count("capi-rollout submit"), shown.count("--repair")) == (1, 1)
+    assert (shown.count("capi-rollout submit"), shown.count("--repair")) == (2, 1)
+    assert shown.index("--repair") < shown.index("describe machines") < shown.index("continue the rollout")
     assert [remedy["text"] for remedy in remedies(site)][-2:] == ["repair w-2", "continue the rollout"]
 
 
