@@ -23,7 +23,8 @@ STORAGE += [{"kind": "linstor", "disks": "wiped"}]
 
 @pytest.fixture
 def installed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Installation]:  # noqa: F811
-    cluster = Installation(Site.load(written(folder, storage=STORAGE)))
+    wiped = [entry | {"disks": "wiped"} for entry in STORAGE]  # Sidero keeps no disk
+    cluster = Installation(Site.load(written(folder, storage=wiped)))
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig(folder / "config", cluster.url)))
     yield cluster
     cluster.close()
