@@ -113,6 +113,9 @@ class _ClusterParts:
             return True
         if not applier.file_paths:  # its path is missing, so only the earlier commit can show what it applies
             return not any(old.file_paths for old in self._before.appliers if old.identity == applier.identity)
+        is_gitops_known = any(each.manifest and has_machines(item) for each, item in self._tree.checked_objects)
+        if applier.manifest and not applier.objects and not is_gitops_known:  # it may be the one that has the clusters
+            return True
         written = [item for item in self._tree.raw_objects if item.file_path in applier.file_paths]
         return any(
             item.name in self._names or (item.namespace or applier.default_namespace or None) in self._namespaces
