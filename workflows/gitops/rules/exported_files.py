@@ -90,7 +90,7 @@ def check_overlay(overlay: Overlay, before: Tree | None, findings: list[VerifyFi
 
 def check_program_export(overlay: Overlay, before: Tree | None) -> Iterator[VerifyFinding]:
     """Report a change of the config file that the program has not exported. What else the program sets is unknown."""
-    old_site = before and load_config(before, overlay.config_path)
+    old_site = load_config(before, overlay.config_path) if before else None
     if before is None or old_site is None or dict(old_site) == dict(overlay.site):
         return
     old = Overlay(before, overlay.config_path, old_site, overlay.compared_paths)

@@ -146,7 +146,7 @@ def test_verify_compares_each_cluster_with_its_own_earlier_version_even_if_they_
             f"resources: [../../base]\npatches:\n- target: {{kind: Kustomization}}\n{patch}"
         )
     committed(written(tmp_path, files))
-    written(tmp_path, {"more.yaml": "a: 1\n"})
+    written(tmp_path, {"README.md": "Notes\n"})
     assert said(tmp_path) == set()
     south = files["clusters/south/kustomization.yaml"].replace("value: south", "value: other")
     written(tmp_path, {"clusters/south/kustomization.yaml": south})

@@ -106,7 +106,7 @@ def test_application_or_flux_path_missing_from_the_verified_repository_is_an_err
         application(source="path: gone"): {("build", "error")},
         application(source="path: gone\n    targetRevision: v1.0"): {("unread", "warning")},
         application(source="path: docs"): {("unread", "warning")},
-        flux("lab", "./gone") + SOURCE: {("build", "error")},
+        flux("lab", "./gone") + SOURCE: {("build", "error"), ("unread", "warning")},  # the source is new
         flux("lab", "./gone") + SOURCE.replace("spec: {", "spec: {ref: {tag: v1}, "): {("unread", "warning")},
         flux("lab", "./gone"): {("unread", "warning")},
     }

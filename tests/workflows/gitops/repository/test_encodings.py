@@ -25,11 +25,12 @@ TREE = {
 def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str, tmp_path: Path) -> None:
     expected = report(committed(written(tmp_path, TREE))).findings
     written(tmp_path, {path: mark + text.replace("\n", newline) for path, text in TREE.items()})
-    assert ([each.rule for each in expected], report(tmp_path).findings) == (["max-surge"], expected)
+    error, *doubts = report(tmp_path).findings
+    assert ([each.rule for each in expected], (error,)) == (["max-surge"], expected)
     found = analyze_git_range(str(tmp_path), "HEAD")
     assert (found.rollouts_by_cluster, found.reductions_by_cluster) == ({}, {})
     # Flux may read its ignore file differently now, and with it the file that it ignores.
-    assert [each.rule for each in found.notices] == ["unread"] * 2
+    assert [each.rule for each in found.notices] == [each.rule for each in doubts] == ["unread"] * 2
     assert not any(name in each.cause for each in found.notices for name in ("all.yaml", "values.env", "flux.yaml"))
 
 
