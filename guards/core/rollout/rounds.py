@@ -38,8 +38,10 @@ from guards.core.gate.replacements.checks import checks_for_pools
 from guards.core.gate.replacements.hooks import (
     are_after_hooks_due,
     find_hook_run,
+    find_hook_run_in_round,
     find_open_round,
     find_update_marker,
+    has_succeeded_for,
     needs_new_hook_round,
 )
 from guards.core.gate.replacements.records import awaits_control_plane, open_replacements
@@ -77,7 +79,7 @@ def with_rounds(poll: Poll, step_scope: Scope) -> Poll:
     # Rounds run in the order in which they are added, so add those that call hooks first.
     hooks_first = sorted(desired_by_machine.values(), key=lambda round_: not round_.stage.runs_hooks)
     for desired in hooks_first:
-        rounds = _abandon_blocking_rounds(rounds, desired)
+        rounds = _abandon_blocking_rounds(poll, rounds, desired)
         has_unfinished_round = any(
             other.machine_name == desired.machine_name and not other.is_finished for other in rounds
         )
@@ -119,7 +121,7 @@ def with_rounds_ended(poll: Poll, reason: str) -> Poll:
     return poll.with_run_state(hooks=replace(poll.run_state.hooks, rounds=tuple(rounds), have_rounds_ended=True))
 
 
-def _abandon_blocking_rounds(rounds: list[Round], priority_round: Round) -> list[Round]:
+def _abandon_blocking_rounds(poll: Poll, rounds: list[Round], priority_round: Round) -> list[Round]:
     """Return `rounds`, with those that would delay the hooks of `priority_round` abandoned.
 
     Argo runs only one round at a time, so an earlier, unfinished round blocks a later one.
@@ -132,7 +134,8 @@ def _abandon_blocking_rounds(rounds: list[Round], priority_round: Round) -> list
             continue
         if round_.machine_name == priority_round.machine_name:
             break  # the remaining rounds come after it, so they cannot delay it
-        if round_.stage is not Stage.FINISH:  # `afterMachine` hooks are never interrupted
+        # `afterMachine` hooks are never interrupted.
+        if round_.stage is not Stage.FINISH and not _has_unstored_success(poll, round_):
             updated[index] = _abandon_round(round_, f"{priority_round.machine_name} goes first")
     return updated
 
@@ -238,10 +241,7 @@ def _resolve_from_replacement(poll: Poll, current: Round, replacement_name: str)
         (replacement for replacement in open_replacements(poll) if replacement.name == replacement_name), None
     )
     if replacement is None:
-        if current.stage is Stage.FINISH and _are_hooks_stored_as_pending(poll, replacement_name, current.machine_name):
-            # The hook results of a finished round are ignored. So keep it open until their success has been stored.
-            return current
-        return _complete_round(current)
+        return current if _has_unstored_success(poll, current) else _complete_round(current)
     if awaits_control_plane(poll, replacement):
         return _abandon_round(current, f"it waits for {replacement.wait_message}")
     if needs_new_hook_round(poll, replacement, current):
@@ -249,12 +249,16 @@ def _resolve_from_replacement(poll: Poll, current: Round, replacement_name: str)
     return None
 
 
-def _are_hooks_stored_as_pending(poll: Poll, replacement_name: str, machine_name: str) -> bool:
-    """Return whether the RolloutPermit still lists the machine's hooks as pending."""
-    for replacement in gate_of(poll.snapshot).records.replacements:
-        if replacement.name == replacement_name and replacement.has_pending_hooks(machine_name):
-            return True
-    return False
+def _has_unstored_success(poll: Poll, round_: Round) -> bool:
+    """Return whether the round's `afterMachine` hooks have succeeded, and the RolloutPermit still lists them as due.
+
+    Such a round must stay open, because the results of a finished round are ignored.
+    """
+    run = find_hook_run_in_round(poll, round_.number, Phase.AFTER_MACHINE)
+    return has_succeeded_for(run, round_.machine_name) and any(
+        stored.name == round_.replacement_name and stored.has_pending_hooks(round_.machine_name)
+        for stored in gate_of(poll.snapshot).records.replacements
+    )
 
 
 def _is_removed_next(poll: Poll, machine_name: str) -> bool:
