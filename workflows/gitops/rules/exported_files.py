@@ -12,6 +12,7 @@ from functools import cached_property, partial
 from pathlib import PurePosixPath
 
 from guards.core.wording.phrases import join_truncated
+from guards.kube.argo.applied import find_site_values_input
 from guards.kube.fields import get_list
 from guards.shared.argo.hooks import Phase
 from guards.shared.located import SourceLocation
@@ -24,6 +25,7 @@ from workflows.gitops.findings import Severity, VerifyFinding, make_error, make_
 from workflows.gitops.repository.config_files import export_command
 from workflows.gitops.rules.config_file import find_load_problems, load_config
 from workflows.gitops.tree import Tree
+from workflows.manifests.metadata import Manifest
 from workflows.site import Site, SiteError
 from workflows.yamls.header import GENERATED_HEADER, TEMPLATE_PATH
 
@@ -135,12 +137,15 @@ def _has_same_objects(overlay: Overlay, path: PurePosixPath, expected: str) -> b
     if not (overlay.code_files and path in _TEMPLATES_WITH_HOOKS and actual_objects):
         return actual_objects == expected_objects
 
-    has, needs = (
-        get_list(objects[0], "spec", "arguments", "parameters") for objects in (actual_objects, expected_objects)
-    )
+    has, needs = _list_parameters(actual_objects[0]), _list_parameters(expected_objects[0])
     if overlay.site.customize:  # it may add parameters, but change none
         return all(parameter in has for parameter in needs)
     return has == needs
+
+
+def _list_parameters(template: Manifest) -> list[object]:
+    """Return a template's run parameters, and the input that holds each cluster's own values."""
+    return [*get_list(template, "spec", "arguments", "parameters"), find_site_values_input(template)]
 
 
 def _report_stale_files(overlay: Overlay, paths: list[PurePosixPath]) -> Iterator[VerifyFinding]:
