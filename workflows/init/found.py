@@ -7,12 +7,13 @@ machine kinds and with a note that gives the reason.
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from functools import cache
 from textwrap import indent
 from typing import NamedTuple
 
 from guards.core.rollout.rules.strategy import check_pool_strategy
 from guards.judge.successor import BLANK_POOL
-from guards.kube.access import ANY_LABELS, CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
+from guards.kube.access import CLUSTER, MACHINE, MACHINE_DEPLOYMENT, Kind
 from guards.kube.api.client import Client
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
@@ -111,7 +112,7 @@ def discover_clusters(client: Client, controllers: list[Object], site: Site | No
 
 
 class _ClusterReader:
-    """Reads the objects of Clusters. Its client is a batching one, which lists each kind only once."""
+    """Reads the objects of Clusters. It lists each kind only once, however many Clusters there are."""
 
     def __init__(self, client: Client, controllers: list[Object], site: Site | None) -> None:
         self._client = client
@@ -121,6 +122,13 @@ class _ClusterReader:
         configured = site.clusters if site else ()
         self._exemptions = {(cluster.namespace, cluster.name): cluster.exempt for cluster in configured}
         self._watched = {(each.namespace, each.name) for each in configured if site and not site.enforces(each)}
+        self._objects_by_kind: dict[Kind, list[Object]] = {}
+        self._members_by_cluster = cache(self._group_by_cluster)
+
+    def list_all(self, kind: Kind) -> list[Object]:
+        if kind not in self._objects_by_kind:
+            self._objects_by_kind[kind] = self._client.list(kind, ALL_NAMESPACES, "", dict)
+        return self._objects_by_kind[kind]
 
     def read(self, live_cluster: Object) -> Cluster:
         """Return the Cluster's entry for the config file. Raises KubeError."""
@@ -191,14 +199,21 @@ class _ClusterReader:
 
     def _list_members(self, kind: Kind, namespace: str, cluster_name: str) -> list[Object]:
         """Return the objects of this kind that belong to the Cluster."""
-        return self._client.list(kind, namespace, f"{CLUSTER_LABEL}={cluster_name}", dict)
+        return self._members_by_cluster(kind).get((namespace, cluster_name), [])
+
+    def _group_by_cluster(self, kind: Kind) -> dict[tuple[str, str | None], list[Object]]:
+        members: dict[tuple[str, str | None], list[Object]] = {}
+        for member in self.list_all(kind):
+            key = get_str(member, "metadata", "namespace"), get_label(member, CLUSTER_LABEL)
+            members.setdefault(key, []).append(member)
+        return members
 
     def _find_control_plane(self, live_cluster: Object) -> tuple[Identity | None, Object]:
         reference = parse_reference(live_cluster, "spec", "controlPlaneRef")
         namespace = get_str(live_cluster, "metadata", "namespace")
 
         def list_in_namespace(kind: Kind) -> list[Object]:
-            return self._client.list(kind, namespace, ANY_LABELS, dict)
+            return [item for item in self.list_all(kind) if get_str(item, "metadata", "namespace") == namespace]
 
         return find_control_plane(reference.kind, reference.name, list_in_namespace)
 
