@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
 
-from guards.core.gate.machines.accounting import machines_pending_removal, outstanding_permits
+from guards.core.gate.machines.accounting import gate_of, machines_pending_removal, outstanding_permits
 from guards.core.gate.machines.roster import may_be_withdrawn
 from guards.core.gate.machines.tracking import tracked_records
 from guards.core.gate.plan import plan, waits_of_removal
@@ -27,6 +27,7 @@ from guards.core.gate.replacements.baselines import find_baseline
 from guards.core.gate.replacements.checks import is_failing_check
 from guards.core.gate.replacements.hooks import blame_key, find_hook_run, find_open_round
 from guards.core.poll import Poll
+from guards.core.replacements import Replacement
 from guards.core.rounds import SIDE_EFFECT_PERIOD, Preparation, Round
 from guards.core.run_state import RunState
 from guards.core.verdict import Wait
@@ -50,6 +51,8 @@ def with_preparations(poll: Poll) -> Poll:
     for machine_name, preparation in latest.items():
         if not has_departed(poll, machine_name, preparation):
             preparations[machine_name] = _update_hold(poll, machine_name, preparation)
+        elif _has_unstored_record(poll, machine_name):
+            preparations[machine_name] = preparation
 
     suspected_hooks = _find_suspected_hooks(poll, preparations)
     hooks = replace(poll.run_state.hooks, preparations=preparations, suspected_hooks_by_wait=suspected_hooks)
@@ -104,13 +107,24 @@ def has_departed(poll: Poll, machine_name: str, preparation: Preparation) -> boo
         return False
 
     began_at = preparation.started_at.replace(microsecond=0)  # Kubernetes stores whole seconds
-    for record in tracked_records(poll).replacements:
-        is_its_update = record.is_in_place and record.successor_name == machine_name
-        if record.removed_machine_name != machine_name and not is_its_update:
-            continue
-        if record.removal_started_at and record.removal_started_at >= began_at:
-            return True
-    return False
+    records = (record for record in tracked_records(poll).replacements if _is_departure_of(record, machine_name))
+    return any(record.removal_started_at and record.removal_started_at >= began_at for record in records)
+
+
+def _is_departure_of(record: Replacement, machine_name: str) -> bool:
+    return record.removed_machine_name == machine_name or (record.is_in_place and record.successor_name == machine_name)
+
+
+def _has_unstored_record(poll: Poll, machine_name: str) -> bool:
+    """Return whether the machine has left without a permit, and the RolloutPermit has no record of that yet.
+
+    That record takes the hooks' results from the preparation, and the baseline from before they drained the Node.
+    """
+    for stored in gate_of(poll.snapshot).records.replacements:
+        permitted_name = stored.permitted_departure.machine_name if stored.permitted_departure else ""
+        if machine_name in (stored.name, permitted_name) or _is_departure_of(stored, machine_name):
+            return False
+    return any(_is_departure_of(record, machine_name) for record in tracked_records(poll).replacements)
 
 
 def _update_hold(poll: Poll, machine_name: str, previous: Preparation) -> Preparation:

@@ -13,11 +13,14 @@ from guards.core.gate.replacements.hooks import (
     has_machine_hooks,
     pending_hook_waits,
 )
-from guards.core.gate.replacements.records import max_open_replacements
+from guards.core.gate.replacements.records import max_open_replacements, open_replacements
 from guards.core.gate.replacements.running_hooks import has_running_hooks, is_in_hook_stage
 from guards.core.replacements import Departure
+from guards.core.rollout.rounds import with_rounds
 from guards.core.rounds import HookRun, Preparation
 from guards.core.verdict import Wait
+from guards.core.workloads import WorkloadBaseline
+from guards.parameters import Scope
 from guards.shared.argo.stages import Stage
 from tests.support.core.builders import machine
 from tests.support.gate.builders import (
@@ -262,6 +265,23 @@ def test_machine_that_leaves_after_its_round_keeps_the_results_of_its_hooks():
     ended = {"rounds": (), "preparations": {"w-1": Preparation(7, "prepare", ago(60), ago(60))}}
     poll = make_poll(run_state=in_round("w-1", ran(BEFORE, prepare="receipt")) | ended, **hooks())
     assert build_departure(poll, "w-1").before_hook_results == {"prepare": "receipt"}
+
+
+@pytest.mark.parametrize("leaving", [[machine("w-1", deleting_since=ago(5))], []], ids=["deleting", "gone"])
+def test_record_of_a_machine_that_left_without_a_permit_gets_what_its_preparation_saved(leaving):
+    baseline = WorkloadBaseline(node_name="node-w-1", read_at=ago(60))
+    preparation = Preparation(7, "prepare", ago(60), ago(60), workload_baseline=baseline)
+    state = in_round("w-1", ran(BEFORE, prepare="receipt")) | {"rounds": (), "preparations": {"w-1": preparation}}
+
+    def poll_with(records):
+        stored = {"records": records, "roster": {WORKERS_KEY: "w-2 w-3" if records else "w-1 w-2 w-3"}}
+        poll = make_poll(*leaving, W_2, W_3, run_state=state, **stored, **hooks(), preconditions="workloads")
+        return with_rounds(poll, Scope.WORKERS)
+
+    (record,) = open_replacements(poll_with([]))
+    assert record.workload_baseline == baseline
+    assert [each.before_hook_results for each in record.departures_awaiting_hooks] == [{"prepare": "receipt"}]
+    assert poll_with([record]).run_state.hooks.preparations == {}
 
 
 @pytest.mark.parametrize(("called_for", "is_missing"), [("w-1", False), ("w-2", True)])
