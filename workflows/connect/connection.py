@@ -17,6 +17,7 @@ In the public methods of `Connector`, `client` reaches the workload cluster.
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -180,17 +181,16 @@ class Connector:
         The error is "" if `server` answers. It may be reachable only from the pods, so an error is not fatal: the
         tokens are then tested at the address of `client`.
         """
-        kubeconfigs = {}
-        connection_error = ""
-        for account in accounts:
-            credential = proof.read_credential(client, account.name)
-            kubeconfig = credential.to_kubeconfig(self.workload_cluster.name, server)
-            if not connection_error:  # each further attempt would wait for the same timeout
-                connection_error = proof.try_kubeconfig(account, kubeconfig)
-            if connection_error:
+        credentials = [proof.read_credential(client, account.name) for account in accounts]
+        kubeconfigs = [credential.to_kubeconfig(self.workload_cluster.name, server) for credential in credentials]
+        with ThreadPoolExecutor() as threads:  # each account has its own connection, and its test only reads
+            connection_errors = list(threads.map(proof.try_kubeconfig, accounts, kubeconfigs))
+        for account, credential, error in zip(accounts, credentials, connection_errors, strict=True):
+            if error:
                 proof.try_at_operator_address(client, account, credential)
-            kubeconfigs[account.kubeconfig_secret_name] = kubeconfig
-        return kubeconfigs, connection_error
+
+        secret_names = [account.kubeconfig_secret_name for account in accounts]
+        return dict(zip(secret_names, kubeconfigs, strict=True)), next(filter(None, connection_errors), "")
 
     def _read_store(self, names: Iterable[str]) -> KubeconfigStore:
         refs = [ObjectRef("Secret", self.runs_namespace, name) for name in names]
