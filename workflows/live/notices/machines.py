@@ -19,6 +19,7 @@ from guards.core.gate.machines.removals import Loss, classify_loss
 from guards.core.model import Machine, Pool
 from guards.core.poll import is_available
 from guards.core.requests.next_start import predict_health_check_run
+from guards.core.rollout.rules.outlook import has_work_left
 from guards.core.rollout.tracking.completion import describe_machine_wait, pool_blocked_reason
 from guards.core.verdict import Finding, Level
 from guards.core.wording.commands import inspect_machine_remedy, kubectl
@@ -136,10 +137,10 @@ def _delay_notice(situation: Situation, machine: Machine, delay: Delay, typical_
         comparison = f", usually {format_duration(typical_duration)}" if typical_duration else ""
         state = f"is {delay} ({describe_machine_state(situation, machine)}{comparison})"
 
-    impact = "The remaining machines are waiting for it."
+    impact = "The remaining machines are waiting for it." if has_work_left(poll) else ""
     stall_remedies: tuple[Remedy, ...] = ()
     if delay is Delay.STALLED:
-        impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}"
+        impact = f"It has made no progress for {format_duration(poll.parameters.stuck_after)}. {impact}".rstrip()
     if delay is Delay.STALLED or has_failed:
         stall_remedies = situation.machine_remedies
 
