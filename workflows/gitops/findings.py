@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from guards.shared.located import SourceLocation
 from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.remedies import Remedy
 from workflows.gitops.objects import Object
 from workflows.terminal import shell
 
@@ -40,7 +41,7 @@ class VerifyFinding:
     object_kind: str = field(default="", compare=False)  # this and the name are set if the subject is an object
     object_name: str = field(default="", compare=False)
     impact: str = field(default="", compare=False)  # whole sentences on the consequence, and on how to avoid it
-    override_command: str = field(default="", compare=False)  # allows the change anyway, and wipes its machines
+    override: Remedy | None = field(default=None, compare=False)  # allows the change anyway, and wipes its machines
 
     @property
     def message(self) -> str:

@@ -235,12 +235,10 @@ def notice_from_verify_finding(finding: VerifyFinding) -> Finding:
     is_about_file = finding.subject == finding.place.path  # the full sentence would repeat the path
     text = finding.description if is_about_file else finding.message
     remedy = Remedy("", finding.run or finding.next_command, Risk.NOTHING)
-    if finding.override_command:
-        remedy = Remedy("", finding.override_command, Risk.DATA)
     return Finding(
         cast(RuleId, finding.rule),
         shell.escape_non_utf8(place + text),
-        remedies=(remedy,) if remedy.action else (),
+        remedies=tuple(each for each in (remedy, finding.override) if each and each.action),
         level=Level(finding.severity),
         impact=finding.impact,
     )

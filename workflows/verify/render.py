@@ -49,17 +49,26 @@ def format_summary(report: VerifyReport) -> str:
     return ", ".join(parts)
 
 
+def _with_impact(finding: VerifyFinding, text: str) -> str:
+    return f"{text}. {finding.impact.removesuffix('.')}" if finding.impact else text
+
+
 def _explain(finding: VerifyFinding, text: str) -> str:
-    """Add the impact. An override is never the next command, because it wipes machines."""
-    if not finding.impact:
-        return text
-    return f"{text}. {finding.impact.removesuffix('.')} {finding.override_command}".rstrip()
+    """Add the impact and the override, which is never the next command, because it wipes machines."""
+    text = _with_impact(finding, text)
+    return f"{text}. To {finding.override.text}: {finding.override.command}" if finding.override else text
 
 
 def _format_table_entry(finding: VerifyFinding) -> str:
     where = f"{escape_unprintable(finding.place.path)}:{finding.place.line}"
-    heading = f"{_LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}"
-    return f"{heading}\n  {escape_unprintable(_explain(finding, finding.message))}\n  next: {finding.next_command}"
+    lines = [
+        f"{_LEVEL_SYMBOLS[finding.severity]} {where}  {finding.rule}",
+        escape_unprintable(_with_impact(finding, finding.message)),
+        f"next: {finding.next_command}",
+    ]
+    if finding.override:
+        lines += [f"or as a last resort, {finding.override.text}:", f"  {escape_unprintable(finding.override.command)}"]
+    return "\n  ".join(lines)
 
 
 def _format_annotation(finding: VerifyFinding) -> str:

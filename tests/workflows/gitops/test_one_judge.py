@@ -169,6 +169,30 @@ def test_rejected_scale_down_fails_before_the_commit_on_the_branch_and_after_the
 
 
 @pytest.mark.usefixtures("branch")
+@pytest.mark.parametrize("command", [("verify", "."), ("plan", "--git", "main")])
+def test_rejected_scale_down_offers_the_edit_before_the_override(command: tuple[str, ...]) -> None:
+    EDITS["three workers less"].apply()
+    run("export")
+    before, after = run(*command)[1].lower().split("as a last resort, allow it")
+    assert "rollout.yaml && " in before.rpartition("[protect]" if "plan" in command else "  protect\n")[2]
+    assert "gate open" not in before
+    assert "gate open --pool lab-workers" in after
+
+
+@pytest.mark.usefixtures("branch")
+def test_each_refusal_of_the_export_is_a_finding_with_one_next_step() -> None:
+    installer = "{machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.9.0'}}}"
+    config("machineTemplate: lab-gpu", f"machineTemplate: lab-gpu, strategicPatches: [{installer}]")()
+    findings = json.loads(run("verify", ".", "-o", "json")[1])["findings"]
+    refusals = [each for each in findings if each["rule"] == "export"]
+    assert refusals
+    for each in refusals:
+        assert each["text"].startswith("cannot be exported: ")
+        assert each["text"].endswith("[lab-gpu]")
+        assert each["next"].endswith("rollout.yaml && capi-rollout export")
+
+
+@pytest.mark.usefixtures("branch")
 def test_stale_export_makes_only_the_plan_of_its_own_range_infeasible() -> None:
     EDITS["another window"].apply()
     assert errors(plan()[1]) == errors(verify()[1]) == {"export"}

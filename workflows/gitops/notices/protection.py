@@ -34,6 +34,7 @@ from guards.shared.admission import HELD_POOLS_ANNOTATION, SCALE_DOWN_STEP_LABEL
 from guards.shared.canary import pool_key
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import CLUSTERS
+from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.naming import permit_name
 from workflows.gitops.changes.model import ClusterKey, PoolReduction
 from workflows.gitops.findings import Severity, VerifyFinding, make_notice
@@ -108,7 +109,10 @@ def protection_notices_from_cluster(snapshot: Snapshot, reductions: Iterable[Poo
             live_reductions.append(live_reduction)
 
     settings = _read_settings(rollout_permit, include_strict=True)
-    notices = list(_predict_notices(settings, cluster.namespace, cluster.name, live_reductions))
+    notices = [
+        replace(notice, next_command="") if notice.override else notice  # the file to edit may be a generated one
+        for notice in _predict_notices(settings, cluster.namespace, cluster.name, live_reductions)
+    ]
     return notices if are_all_pools_gated(snapshot) else keep_rejections(notices)
 
 
@@ -217,9 +221,9 @@ def _cluster_rejection(namespace: str, cluster: str, reductions: list[PoolReduct
     ]
     if lost:
         text = f"{cluster} is protected, so deleting the Cluster will be rejected"
-        impact = "The machines stay. To allow it, which wipes them all at once:"
-        rejection = make_notice(Severity.ERROR, RULE, lost[0].place, text, impact=impact)
-        yield replace(rejection, override_command=deletion.allow_deletion_command(namespace, cluster))
+        rejection = make_notice(Severity.ERROR, RULE, lost[0].place, text, impact="The machines stay.")
+        command = deletion.allow_deletion_command(namespace, cluster)
+        yield replace(rejection, override=Remedy("allow it, which wipes them all at once", command, Risk.DATA))
 
 
 def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, settings: _Settings) -> VerifyFinding:
@@ -239,8 +243,8 @@ def _pool_rejection(namespace: str, cluster: str, reduction: PoolReduction, sett
         return rejection
 
     command = protection.unprotect_pool_command(namespace, cluster, _pool_argument(namespace, cluster, reduction))
-    impact = f"{rejection.impact} To allow it, which wipes those machines without permits:"
-    return replace(rejection, impact=impact, override_command=command)
+    override = Remedy("allow it, which wipes those machines without permits", command, Risk.DATA)
+    return replace(rejection, override=override)
 
 
 def _advice_on_steps(reduction: PoolReduction, limit: int) -> str:

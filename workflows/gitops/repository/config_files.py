@@ -78,7 +78,7 @@ def redirect_to_config_file(findings: Iterable[VerifyFinding], document_cache: D
     redirected = []
     for finding in findings:
         if finding.next_command == edit_command(finding.place) and is_generated_file(finding.place.path):
-            finding = replace(finding, next_command=_edit_and_export(finding.place.path))
+            finding = replace(finding, next_command=edit_and_export_command(finding.place.path))
         redirected.append(finding)
     return redirected
 
@@ -89,9 +89,9 @@ def is_generated(document_cache: DocumentCache, path: str) -> bool:
     return migrate_header(text).startswith(GENERATED_HEADER.rstrip())
 
 
-def _edit_and_export(generated_path: str) -> str:
+def edit_and_export_command(path: str) -> str:
     """Return a command that edits and exports the nearest rollout.yaml above the file, or else the one in `.`."""
-    parents = PurePath(os.path.abspath(generated_path)).parents
+    parents = PurePath(os.path.abspath(path)).parents
     candidates = (os.path.relpath(folder / CONFIG_FILE) for folder in parents)
     config_file = next(filter(os.path.isfile, candidates), CONFIG_FILE)
     return f"${{EDITOR:-vi}} {shell.quote_path(config_file)} && {export_command(config_file)}"

@@ -20,9 +20,9 @@ from guards.shared.yaml_reading import parse_documents
 from workflows.exporter import disk, hand_written
 from workflows.exporter.errors import HandWritten, OtherImage, Unreadable
 from workflows.exporter.overlay import DRILL_FILE, exported_folders, render_initial_kustomizations, render_overlay
-from workflows.exporter.patch_checks import check_patches, require_well_written_patches
+from workflows.exporter.patch_checks import BadPatches, check_patches, require_well_written_patches
 from workflows.gitops.findings import Severity, VerifyFinding, make_error, make_warning
-from workflows.gitops.repository.config_files import export_command
+from workflows.gitops.repository.config_files import edit_and_export_command, export_command
 from workflows.gitops.rules.config_file import find_load_problems, load_config
 from workflows.gitops.tree import Tree
 from workflows.manifests.metadata import Manifest
@@ -82,6 +82,12 @@ def check_overlay(overlay: Overlay, before: Tree | None, findings: list[VerifyFi
         # An error about the pools or the image already leads to an export, which writes these files too.
         if not any(finding.severity is Severity.ERROR for finding in findings):
             findings = [*findings, *_check_kustomizations(overlay), *_report_stale_files(overlay, stale_paths)]
+    except BadPatches as error:
+        for problem in error.problems:
+            text = f"cannot be exported: {problem}"
+            command = edit_and_export_command(overlay.config_path)
+            yield make_error(_RULE, overlay.config_path, overlay.place, text, next=command)
+        return
     except (SiteError, HandWritten, OtherImage, Unreadable) as error:
         reasons = " ".join(str(error).replace(" Nothing was written.", "").split())
         command = f"{export_command(overlay.config_path)} --check"

@@ -152,7 +152,7 @@ def test_plan_of_a_commit_predicts_what_strict_holds_and_rejects(
     (insight,) = (each for each in found.insights if each.rule == "protect")
     assert found.exit == code
     assert what in insight.cause
-    assert command in insight.commands[0]
+    assert command in insight.commands[-1]
 
 
 def scale_down(lab: Enforced) -> list[str]:

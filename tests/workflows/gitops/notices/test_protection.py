@@ -25,7 +25,7 @@ from workflows.site.sections.clusters import Exempt
 
 def rejected(found: Plan | Commits) -> list[str]:
     """Return the pools whose removal or scale-down `plan` reports as rejected by `protect`."""
-    return [each.commands[0].split()[4] for each in found.insights if each.rule == "protect"]
+    return [each.commands[-1].split()[4] for each in found.insights if each.rule == "protect"]
 
 
 RENAMED = CLUSTER.replace("name: homelab-workers\n", "name: homelab-general\n")
@@ -109,7 +109,7 @@ def test_plan_reports_a_scale_down_that_pool_protection_would_reject_unless_it_i
         pool.kind, name, pool.scope, None, remaining, "", not remaining, is_from_topology=name != pool.name
     )
     found = with_live_protection_notices(snapshot, [removal], ())
-    assert [each.commands[0].split()[4] for each in found] == [pool.name] * expected
+    assert [each.commands[-1].split()[4] for each in found] == [pool.name] * expected
 
 
 @pytest.mark.thorough
