@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from guards.core.gate.conditions.last_copy_rules import last_copy_holds
 from guards.core.gate.holds.request import PermitRequest
 from guards.core.gate.machines.accounting import gate_of, is_covered_by_override, is_gate_open
 from guards.core.gate.machines.health import is_down
@@ -43,7 +44,7 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("override", "an operator has permitted it")
     if not poll.covers(pool) and not request.removal.is_for_health_check:
         # A failure repeats this remedy, and must not offer the spec that has failed to a pool that was left out.
-        is_no_remedy = pool in poll.unnamed_pools or _is_over_budget(poll, pool.scope)
+        is_no_remedy = pool in poll.unnamed_pools or _would_refuse_a_run(request)
         remedies = () if is_no_remedy else (new_run_remedy(_submit_with(poll, pool)),)
         yield Finding("scope", "not in this run's scope", remedies=remedies)
     if poll.run_state.cluster.backup_restore_evidence:  # what this run remembers may be newer than the restored objects
@@ -51,9 +52,12 @@ def out_of_scope_holds(request: PermitRequest) -> Iterator[Finding]:
         yield Finding("new-run", "the management cluster was restored", remedies=(start_again,))
 
 
-def _is_over_budget(poll: Poll, scope: Scope) -> bool:
-    """Return whether so many machines of the scope are down that an ordinary run for it would be refused."""
-    return sum(is_down(each, poll) for each in poll.snapshot.machines_in_scope(scope)) > max_unavailable_in(poll, scope)
+def _would_refuse_a_run(request: PermitRequest) -> bool:
+    """Return whether an ordinary run for the pool would be refused, for its budget or for a possible last copy."""
+    poll, scope = request.poll, request.pool.scope
+    if sum(is_down(each, poll) for each in poll.snapshot.machines_in_scope(scope)) > max_unavailable_in(poll, scope):
+        return True
+    return any(hold.rule == "repair" for hold in last_copy_holds(poll, request.pool, request.removal))
 
 
 def _submit_with(poll: Poll, pool: Pool) -> AdvisedRun:
