@@ -72,7 +72,9 @@ def stall_finding(poll: Poll, scope: Scope, remaining: list[str], *, progress: P
     last_event = f"{progress.description} at {progress.at:%H:%M:%S} UTC"
     gist = f"{scope}: no progress for {format_duration(limit)} (last: {last_event})"
     stalled = Finding(rule="", text=f"{gist}, waiting for {waiting_for}", gist=gist)
-    unavailable = summarize_unavailable(machine for machine in poll.snapshot.machines if machine.scope in scopes)
+    # In a scope whose pools the run does not read, every machine looks orphaned.
+    known = (machine for machine in poll.snapshot.machines if machine.scope in poll.scopes or not machine.orphan_reason)
+    unavailable = summarize_unavailable(machine for machine in known if machine.scope in scopes)
     if unavailable and not pauses and not loops:
         stalled = replace(stalled, summary=f"no progress for {format_duration(limit)}, because {unavailable}")
     return stalled

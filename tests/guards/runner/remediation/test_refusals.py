@@ -71,7 +71,9 @@ def refused(step: str, stuck: str, lever: Lever, **parameters: str) -> Bench:
 @pytest.mark.parametrize(("rule", "lever"), ON_A_WORKER, ids=range(len(ON_A_WORKER)))
 def test_blocked_worker_remediation_names_rule_in_status_message(rule: str, lever: Lever) -> None:
     bench = refused("workers", WORKER, lever)
-    assert f"[{rule}]" in bench.text.splitlines()[-1], "the last word names the reason"
+    ending = bench.text.rpartition(" exit ")[2]
+    assert f"[{rule}]" in ending
+    assert CONTROL_PLANE not in ending.splitlines()[0], "its machines are Ready"
 
 
 @pytest.mark.thorough
@@ -149,7 +151,7 @@ def test_run_without_a_talos_credential_reboots_nothing_and_logs_why_it_only_mon
     hang_at_birth(bench, WORKER, heals=True)
     ending = bench.run()
     assert (ending.exit, bench.reboots) == (Exit.TIMED_OUT, 0)
-    assert "watch mode (no key default.homelab" in bench.text.splitlines()[0]
+    assert "watch mode (the Talos Secret has no key default.homelab" in bench.text.splitlines()[0]
 
 
 @pytest.mark.thorough
