@@ -18,7 +18,6 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.limits import HELM_CHART_KEYS
 from workflows.gitops.objects import Object
-from workflows.gitops.repository.files import paths_below
 from workflows.gitops.tree import Tree, name_of
 
 _VALUES_SUFFIXES = (".yaml", ".yml", ".json")
@@ -55,7 +54,7 @@ def _input_paths(tree: Tree, applier: Applier) -> set[str]:
 
     paths = applier.file_paths | chart_inputs
     for folder in _chart_folders(tree, applier) | chart_inputs:
-        paths.update(paths_below(folder, [*tree.chart_template_paths, *tree.paths]))
+        paths.update(tree.paths_by_folder.get(folder, ()))
     return paths
 
 

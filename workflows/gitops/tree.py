@@ -101,6 +101,15 @@ class Tree:
     """The cached results of `_index_objects`, by its arguments."""
 
     @cached_property
+    def paths_by_folder(self) -> dict[str, list[str]]:
+        """The manifests and chart templates in each folder, at any depth."""
+        below: dict[str, list[str]] = {}
+        for path in chain(self.chart_template_paths, self.paths):
+            for folder in {".", *folders_above(path, ".")}:
+                below.setdefault(folder, []).append(path)
+        return below
+
+    @cached_property
     def raw_objects(self) -> list[Object]:
         """Return all objects as written in their files, before any build."""
         return list(chain.from_iterable(map(objects_in, self.documents)))
