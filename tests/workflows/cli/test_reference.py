@@ -13,6 +13,7 @@ from ci.reference.commands import cli_reference
 from ci.reference.configuration import config_reference
 from workflows import site
 from workflows.cli import app
+from workflows.terminal.arguments import HIDDEN_ALIASES
 
 
 @pytest.mark.thorough
@@ -24,7 +25,8 @@ def test_cli_reference_lists_or_links_every_option_of_each_command() -> None:
     for name, command in commands.items():
         linked = [text for title, text in sections.items() if f"[{title}](" in sections[name]]
         flags = [flag for each in command.params if not each.hidden for flag in each.opts if flag.startswith("--")]
-        assert [flag for flag in flags if flag not in "".join([sections[name], *linked])] == [], name
+        text = "".join([sections[name], *linked])
+        assert {flag for flag in flags if flag not in text} <= {*HIDDEN_ALIASES.values()}, name
 
 
 def test_config_reference_has_a_row_for_each_key() -> None:

@@ -58,7 +58,8 @@ def test_enforce_mode_is_detected_from_the_rollout_permit_if_the_workflow_templa
 @pytest.mark.thorough
 def test_status_warns_if_gate_is_active_but_runs_are_in_watch_mode(lab: Enforced) -> None:
     lab.template = 200, TEMPLATE
-    assert insights(lab)["gate"]["level"] == "warning"
+    warnings = [each for each in lab.document("status")["insights"] if each["level"] == "warning"]
+    assert [(each["rule"], "watch mode" in each["what"]) for each in warnings] == [("gate", True)]
     lab.person.admission.has_binding = False
     assert lab.document("status")["gate"] is None
 
