@@ -33,6 +33,7 @@ from guards.core.gate.replacements.running_hooks import has_running_hooks
 from guards.core.model import Machine
 from guards.core.poll import Poll, find_unavailable_machines, is_ready, may_be_starting, timestamp_age
 from guards.core.rollout.rules.counts import count_scope
+from guards.core.rollout.rules.down_machines import check_budget_left
 from guards.core.rollout.rules.outlook import has_due_after_hooks
 from guards.core.rollout.tracking.progress import progress_and_timeout
 from guards.core.stops.pools import pools_held_by_stop
@@ -202,7 +203,10 @@ def describe_next_step(poll: Poll) -> Finding:
     if plan(ordinary_poll) and not is_over_budget(poll):
         # A repair run that found nothing to do has not acknowledged an earlier failure.
         submit = commands.submit(ordinary_poll, acknowledge=bool(down))
-        suggestions += (continue_remedy(submit, "end the stop" if pools_held_by_stop(poll) else ""),)
+        if suggestions and any(check_budget_left(ordinary_poll)):
+            suggestions += (suggest_rerun(submit, "start a run once the cause is fixed"),)
+        else:
+            suggestions += (continue_remedy(submit, "end the stop" if pools_held_by_stop(poll) else ""),)
     return Finding("repair", state, remedies=with_stop_warnings(poll, suggestions))
 
 
