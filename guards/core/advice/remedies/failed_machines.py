@@ -119,14 +119,15 @@ def _may_have_a_bad_spec(poll: Poll, pool: Pool, machine: Machine) -> bool:
     """Return whether the pool's current spec could be why the machine is down.
 
     The spec is suspected if the machine never came into service, if the replacement that created it is incomplete, or
-    if no machine with that spec is available after a commit.
+    if no machine with that spec is available after a commit to any pool. A pool that a commit adds shows no change.
     """
     if holds_no_data(poll, machine) or not machine.node_name:
         return True
     if any(replacement.successor_name == machine.name for replacement in open_replacements(poll)):
         return True
     peers = poll.snapshot.machines_in_pool(pool)
-    return has_commit(poll, pool) and not any(is_available(peer) and not peer.outdated_reasons for peer in peers)
+    is_proven = any(is_available(peer) and not peer.outdated_reasons for peer in peers)
+    return not is_proven and any(has_commit(poll, each) for each in poll.snapshot.pools)
 
 
 def _wipe_warning(poll: Poll, pool: Pool, hostless: Machine) -> str:
