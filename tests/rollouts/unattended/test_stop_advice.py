@@ -38,11 +38,12 @@ def test_plan_and_explain_put_a_broken_machine_before_the_rollout(install):
     assert [remedy["text"] for remedy in remedies(site)][-2:] == ["repair w-2", "continue the rollout"]
 
 
-def test_plan_says_that_the_run_for_another_pool_ends_the_stop(install):
+def test_plan_advises_a_run_for_another_pool_that_keeps_the_stop(install):
     site = release_control_plane(stopped(install, has_trigger=False))
     site.push("cp")
     site.live(PASS)
-    assert "which ends the stop and rolls out MachineDeployment w" in " ".join(cli(site, "plan").split())
+    advised = [line.strip() for line in cli(site, "plan").splitlines() if "capi-rollout submit" in line]
+    assert advised == ["capi-rollout submit --cluster homelab --scope control-plane --watch"]
 
 
 def test_repair_announces_only_itself(install):
