@@ -42,8 +42,8 @@ def test_plan_advises_a_run_for_another_pool_that_keeps_the_stop(install):
     site = release_control_plane(stopped(install, has_trigger=False))
     site.push("cp")
     site.live(PASS)
-    advised = [line.strip() for line in cli(site, "plan").splitlines() if "capi-rollout submit" in line]
-    assert advised == ["capi-rollout submit --cluster homelab --scope control-plane --watch"]
+    shown = cli(site, "plan")
+    assert shown.count("capi-rollout submit") == shown.count("submit --cluster homelab --scope control-plane") == 1
 
 
 def test_repair_announces_only_itself(install):

@@ -42,7 +42,7 @@ def test_status_after_a_revert_names_the_machines_that_a_run_replaces_again():
     lab.stop_run()
     lab.revert("w")
     lab.advance(5)
-    assert "replaces w-3, w-4 again" in status(lab)
+    assert "replaces w-3, w-4 with the present spec although a workload is broken" in status(lab)
 
 
 @pytest.mark.parametrize("upgraded", [("cp",), ("cp", "w")])
