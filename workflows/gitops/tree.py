@@ -103,11 +103,8 @@ class Tree:
     @cached_property
     def paths_by_folder(self) -> dict[str, list[str]]:
         """The manifests and chart templates in each folder, at any depth."""
-        below: dict[str, list[str]] = {}
-        for path in chain(self.chart_template_paths, self.paths):
-            for folder in {".", *folders_above(path, ".")}:
-                below.setdefault(folder, []).append(path)
-        return below
+        paths = chain(self.chart_template_paths, self.paths)
+        return group_pairs((folder, path) for path in paths for folder in {".", *folders_above(path, ".")})
 
     @cached_property
     def raw_objects(self) -> list[Object]:
