@@ -175,10 +175,8 @@ def _judge_effects(tracer: ChangeTracer, coverage: GateCoverage) -> Iterator[Ver
 def _with_effects(candidates: list[CandidateFinding], effects: list[VerifyFinding]) -> list[CandidateFinding]:
     """Add the effects, except an error that a rule reports at the same line, such as too small a control plane."""
     shown = filter(None, (each.for_range for each in candidates))
-    reported = {
-        (finding.rule, finding.place, finding.severity) for finding in shown if finding.severity is Severity.ERROR
-    }
-    new = [each for each in effects if (each.rule, each.place, each.severity) not in reported]
+    errors = {(finding.rule, finding.place) for finding in shown if finding.severity is Severity.ERROR}
+    new = [each for each in effects if each.severity is not Severity.ERROR or (each.rule, each.place) not in errors]
     others = [each for each in candidates if each.finding not in new]
     return [*others, *(CandidateFinding(each, is_relevant=True) for each in new)]
 
