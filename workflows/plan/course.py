@@ -4,7 +4,8 @@
 installed one.
 """
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -14,11 +15,11 @@ from guards.core.gate.machines.outdated import outdated_machines_in
 from guards.core.model import Pool
 from guards.core.stops.pools import stopped_pools_with_work
 from guards.core.wording import commands
+from guards.judge.bootstrap_manifests import find_outdated_addons
 from guards.parameters import AutomaticRuns, Parameters, Scope
 from guards.shared.messages.advised_runs import AdvisedRun
-from workflows.gitops.range_analysis import ClusterKey, PoolReduction, RangeAnalysis
+from workflows.gitops.range_analysis import ClusterKey, PoolChange, PoolReduction, RangeAnalysis
 from workflows.live.gate import are_all_pools_gated
-from workflows.plan.afterwards import list_remaining_steps
 from workflows.plan.cluster_changes import changes_in_order, read_git_parameters, unread_changes
 from workflows.plan.hooks import describe_hooks
 from workflows.plan.model import Course, Start, Starter, Step
@@ -33,12 +34,14 @@ from workflows.plan.start import (
 from workflows.plan.storage import describe_storage_steps, summarize_storage_entry
 from workflows.plan.waits import describe_checks, list_waits, predict_window_fit
 
+_ADDONS_DOCS = "docs/your-first-upgrade.md#5-update-the-add-ons"
+
 
 def course_from_git(cluster_key: ClusterKey, analysis: RangeAnalysis, *, is_feasible: bool) -> Course:
     changes = changes_in_order(cluster_key, analysis)
     parameters = read_git_parameters(cluster_key, analysis)
     start = _start_from_git(cluster_key, analysis, parameters) if is_feasible else None
-    afterwards = tuple(list_remaining_steps(changes)) if is_feasible else ()
+    afterwards = tuple(_remaining_steps(changes)) if is_feasible else ()
 
     pools = [change.pool for change in changes if not analysis.is_pool_exempt(cluster_key, change.pool)]
     if pools and parameters is None and cluster_key in analysis.worker_order_by_gated_cluster:
@@ -107,7 +110,7 @@ def course_of_preview(preview: RunPreview, *, is_feasible: bool) -> Course:
     return Course(
         start=_live_start(preview) if will_roll else None,
         waits=tuple(_live_waits(preview)),
-        afterwards=tuple(list_remaining_steps(preview.pool_changes)) if will_roll else (),
+        afterwards=tuple(_remaining_steps(preview.pool_changes)) if will_roll else (),
         storage=_summarize_storage(preview.requested) if preview.pool_changes or not preview.revision_range else (),
         settings=tuple(_describe_steps(preview.requested)),
     )
@@ -156,3 +159,23 @@ def _summarize_storage(parameters: Parameters) -> tuple[str, ...]:
 def _describe_steps(parameters: Parameters) -> Iterator[str]:
     yield from describe_hooks(parameters.hooks)
     yield from describe_storage_steps(parameters.storage)
+
+
+def _remaining_steps(changes: Iterable[PoolChange]) -> Iterator[Step]:
+    """Yield what the new machines of one cluster do not do by themselves."""
+    for change in changes:
+        if change.successor is None:
+            continue
+        addons = find_outdated_addons(
+            change.successor,
+            upgrades_kubernetes=change.old_version != change.pool.version,
+            upgrades_talos=change.old_talos != change.new_talos,
+        )
+        if addons:
+            # With any version but the control plane's, the command would upgrade the machines in place.
+            target = shlex.quote(change.pool.version.removeprefix("v") or "VERSION")
+            flags = f"--to {target} --upgrade-kubelet=false --pre-pull-images=false --dry-run"
+            yield Step(
+                text=f"Talos does not update {', '.join(addons)}. Once the run has succeeded, follow {_ADDONS_DOCS}:",
+                command=f"talosctl --nodes CONTROL_PLANE_IP upgrade-k8s {flags}",
+            )
