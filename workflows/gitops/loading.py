@@ -188,8 +188,7 @@ def _classify_unreferenced(applier: Applier, only_gitops_deploys: bool) -> Itera
 
 def _find_clusterctl_templates(applier: Applier) -> set[str]:
     """Return the files of a plain folder in which an object's name has a variable, such as ${CLUSTER_NAME}."""
-    is_plain_folder = applier.display_name.startswith("folder")
-    if not is_plain_folder:
+    if not applier.is_plain_folder:
         return set()
     return {resource.file_path for resource in applier.builds[0].objects if CLUSTERCTL_VARIABLE in resource.name}
 
@@ -238,7 +237,7 @@ def _build_manual_appliers(context: RenderContext, roots: list[str], plain_files
         appliers.append(Applier(f"kustomization {root}", Engine.UNKNOWN, [context.kustomize_builder.build(root)]))
     for folder, paths in _group_files(context, plain_files, top).items():
         build = Build(folder, _read_objects(context, paths), file_paths=set(paths))
-        appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build]))
+        appliers.append(Applier(f"folder {folder}", Engine.UNKNOWN, [build], is_plain_folder=True))
     return appliers
 
 

@@ -75,11 +75,10 @@ def _build_failures(
 
     # An unparsable file fails the whole build. The exception is a folder without an Argo CD or Flux object: its files
     # are not known to be applied together, so each changed file fails alone.
-    is_plain_folder = applier.display_name.startswith("folder ")
-    relevant_files = change.changed_files if is_plain_folder else applier.file_paths
+    relevant_files = change.changed_files if applier.is_plain_folder else applier.file_paths
     parse_errors_by_path = tree.document_cache.findings_by_path
     for path in sorted(parse_errors_by_path.keys() & relevant_files):
-        only_file = path if is_plain_folder else None
+        only_file = path if applier.is_plain_folder else None
         parse_error = parse_errors_by_path[path][0]
         blind_spot = BlindSpot(
             subject_name=path, location=parse_error.place, message="cannot be parsed", changed_files=causing_files

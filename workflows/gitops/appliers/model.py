@@ -34,6 +34,8 @@ class Applier:
     builds: list[Build]  # the rendered output of each of its sources
     manifest: Object | None = None
     """The Application, Kustomization or HelmRelease object itself. None for a folder that no such object refers to."""
+    is_plain_folder: bool = False
+    """True for files that nothing refers to and no kustomization lists. They are not known to be applied together."""
     default_namespace: str = ""  # for objects that specify none
     destination_cluster_id: str = ""
     """Equal values mean the same cluster, but different values do not prove different clusters."""
@@ -93,7 +95,7 @@ class Applier:
         It stays the same when the deployed objects change. All plain folders share one identifier, because file names
         already tell their objects apart.
         """
-        if self.display_name.startswith("folder "):
+        if self.is_plain_folder:
             return "folder"
         return f"{self.display_name} {self.generated_app_id} {self.root_folder}"
 

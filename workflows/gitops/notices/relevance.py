@@ -144,8 +144,7 @@ def _errors_of_suppliers(tree: Tree, appliers: list[Applier]) -> Iterator[Verify
 
 def _problems_of(tree: Tree, applier: Applier) -> Iterator[VerifyFinding]:
     yield from applier.findings
-    is_plain_folder = applier.display_name.startswith("folder ")
-    if not is_plain_folder:  # the files of a plain folder are not known to be applied together
+    if not applier.is_plain_folder:
         for path in applier.file_paths:
             yield from tree.document_cache.findings_by_path.get(path, ())
 

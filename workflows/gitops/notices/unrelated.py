@@ -69,8 +69,7 @@ class _ClusterParts:
 
         if finding.rule != "not-yaml":
             return not appliers or any(map(self._is_needed, appliers))
-        # The files of a plain folder are not known to be applied together.
-        builds = [applier for applier in appliers if not applier.display_name.startswith("folder ")]
+        builds = [applier for applier in appliers if not applier.is_plain_folder]
         return any(map(self._is_needed, builds)) or self._may_define_a_cluster(finding.place.path)
 
     @cached_property

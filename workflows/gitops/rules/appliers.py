@@ -130,7 +130,7 @@ def check_applied_twice(tree: Tree) -> Iterator[VerifyFinding]:
         if first_applier is not applier:
             pair = first_applier.identity, applier.identity
             clashes_by_pair.setdefault(pair, []).append(_Clash(first_applier, applier, item))
-        elif first_copy is not item and applier.display_name.startswith("folder "):
+        elif first_copy is not item and applier.is_plain_folder:
             # Only a plain folder needs this finding. In a kustomization, a duplicate is a build error.
             place = first_copy.root.place
             text = f"is also in {place.path}:{place.line}, must be defined once: the last one applied wins"
