@@ -635,7 +635,7 @@ unlisted:
   do: Add its file to `resources`, or delete it.
 unread:
   means: The command [cannot evaluate a source](design/decisions.md#limits-of-verify), such as a plugin, a remote chart or an unsupported
-    control plane. `plan` also uses this tag if `rollout.yaml` has changed, but the exported manifests have not.
+    control plane. `plan` also uses this tag for an unexported edit of a config file that is not named `rollout.yaml`.
     Both use it for expressions that they [cannot check without CEL](compatibility.md#without-cel), for a field that needs a feature gate, and for
     what is [not known](compatibility.md#known-releases).
   do: Follow the message, or review that source yourself. **A change there may replace machines that the output does not list.**

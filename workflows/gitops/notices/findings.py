@@ -57,6 +57,7 @@ def collect_findings(
     before = tracer.machine_changes.before
     rollouts = tracer.machine_changes.rollouts_by_cluster
     tree_candidates = list(_tree_candidates(tracer, base_revision, findings_by_rule))
+    _settle_unexported_edits(tracer, tree_candidates)
     candidates = [*_doubt_candidates(tracer, base_revision, tree_candidates), *tree_candidates]
 
     rule_candidates = list(verify_rollouts(after, rollouts))
@@ -86,15 +87,25 @@ def _merge(candidates: list[CandidateFinding]) -> list[CandidateFinding]:
     return merged
 
 
+def _settle_unexported_edits(tracer: ChangeTracer, tree_candidates: list[CandidateFinding]) -> None:
+    """Drop the doubt about a config file that the rule `export` has compared with its stale manifests.
+
+    The effect of its edit is then known: the range does not apply it, and the finding says what an export would do.
+    """
+    paths = {each.finding.place.path for each in tree_candidates if each.finding.rule == exported.RULE}
+    tracer.doubts = [
+        doubt
+        for doubt in tracer.doubts
+        if not (doubt.subject_name in paths and doubt.finding and doubt.finding.rule == "unread")
+    ]
+
+
 def _doubt_candidates(
     tracer: ChangeTracer, base_revision: str, tree_candidates: list[CandidateFinding]
 ) -> Iterator[CandidateFinding]:
     """Yield a warning for each doubt, unless a finding gives its cause. The rule `unread` only repeats a doubt."""
-    causes = [each.finding for each in tree_candidates if each.is_relevant and each.finding.rule != "unread"]
-    places = {finding.place for finding in causes}
-    unexported_configs = {finding.place.path for finding in causes if finding.rule == exported.RULE}
+    places = {each.finding.place for each in tree_candidates if each.is_relevant and each.finding.rule != "unread"}
     doubts = [each for each in tracer.doubts if each.location not in places]
-    doubts = [each for each in doubts if each.subject_name not in unexported_configs]
     for finding in (*doubts_to_warnings(doubts, base_revision), *tracer.findings):
         yield CandidateFinding(finding, is_relevant=True)
 

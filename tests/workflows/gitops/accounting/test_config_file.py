@@ -7,6 +7,7 @@ import pytest
 
 from guards.checks.expression import CelMissing
 from tests.support.cli.fixtures import ROOT
+from tests.support.plan.removals import outputs
 from tests.support.verify.trees import committed, written
 from workflows.exporter import export
 from workflows.gitops.range_analysis import analyze_git_range
@@ -43,13 +44,23 @@ def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = Fal
 
 
 @pytest.mark.parametrize("case", EDITS)
-def test_setting_of_machines_is_unread_until_it_is_exported(case: str, folder: Path) -> None:
+def test_setting_of_machines_is_rejected_until_it_is_exported(case: str, folder: Path) -> None:
     found = planned(folder, *EDITS[case])
-    assert (found.unread, [each.status for each in found.files]) == ((f"{folder}/rollout.yaml",), ["unread"])
-    assert [each.commands[0].split()[1] for each in found.insights] == ["export"]
+    assert (found.unread, [each.status for each in found.files]) == ((), ["understood"])
+    assert outputs(found)[0].startswith("HEAD: not feasible, although no machine is replaced\n")
+    assert [(each.rule, each.commands[0].split()[1]) for each in found.insights] == [("export", "export")]
     export(folder / "rollout.yaml", folder)
     found = of_files(analyze_git_range(str(folder), "HEAD"))
     assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
+
+
+@pytest.mark.parametrize("case", EDITS)
+def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, folder: Path) -> None:
+    (folder / "rollout.yaml").rename(folder / "site.yaml")
+    path, old, new = EDITS[case]
+    found = planned(committed(folder), path.replace("rollout", "site"), old, new)
+    assert (found.unread, [each.status for each in found.files]) == ((f"{folder}/site.yaml",), ["unread"])
+    assert [(each.rule, each.commands[0].split()[1]) for each in found.insights] == [("unread", "export")]
 
 
 @pytest.mark.parametrize("case", ["version", "size", "name", "template", "patch", "setting of runs"])
@@ -69,8 +80,8 @@ def test_error_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
 
 
 def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None:
-    assert planned(folder, "rollout.yaml", "replicas: 4", "replicas: 5", exported=True).unread == ()
-    assert planned(folder, *EDITS["version"]).unread
+    assert planned(folder, "rollout.yaml", "replicas: 4", "replicas: 5", exported=True).exit == 0
+    assert [(each.rule, each.level) for each in planned(folder, *EDITS["version"]).insights] == [("export", "error")]
 
 
 @pytest.mark.parametrize(("exported", "rules"), [(False, ["export"]), (True, [])])
