@@ -16,6 +16,7 @@ from guards.shared.messages.remedies import Remedy, safe_remedy
 from guards.shared.storage import Disks
 from guards.storage.rook.evidence import Osd, OsdMap, find_other_down_osds, find_removal_risk, format_osds, read_osd_map
 from guards.storage.rook.objects import DEPLOYMENT, OsdDeployment, RecordedOsds
+from guards.storage.rook.successor import manual_purge_remedy
 from guards.storage.rook.toolbox import Toolbox
 from guards.storage.steps import MAX_EVIDENCE_AGE_SECONDS, Refused, StepContext, StorageAction
 
@@ -54,16 +55,8 @@ def plan_purges(
     pvc_backed_uuids = {deployment.uuid for deployment in deployments if deployment.is_pvc_backed}
     purgeable = [osd for osd in osds if osd.uuid not in pvc_backed_uuids]
     if not purgeable:
-        numbers = ",".join(str(osd.number) for osd in osds)
-        raise Refused(
-            f"{refusal_prefix}: its claim must go too, and the step deletes none",
-            remedies=[
-                Remedy(
-                    f"purge OSD {numbers} with its claim",
-                    f"kubectl rook-ceph -n {toolbox.namespace} rook purge-osd {numbers} --force",
-                )
-            ],
-        )
+        by_hand = manual_purge_remedy(toolbox.namespace, osds, "its claim may be deleted")
+        raise Refused(f"{refusal_prefix}: its claim must go too, and the step deletes none", remedies=[by_hand])
     return [
         StorageAction(f"purge {osd} ({osd.uuid})", partial(_purge, context, toolbox, recorded, osd))
         for osd in purgeable

@@ -146,10 +146,15 @@ def _inspect_or_purge_remedies(
             _restart_operator_remedy(successor),
         ]
 
-    purge = f"kubectl rook-ceph -n {successor.namespace} rook purge-osd {numbers} --force"
-    conditions = f"`ceph osd dump` still shows it with {_describe_uuids(missing)}, and every placement group is active"
-    remedies.append(Remedy(f"only if its disk is certainly lost, {conditions}, purge {format_osds(missing)}", purge))
-    return remedies
+    return [*remedies, manual_purge_remedy(successor.namespace, missing, "its disk is certainly lost")]
+
+
+def manual_purge_remedy(namespace: str, osds: Sequence[Osd], condition: str) -> Remedy:
+    """Return the purge by hand. Its command takes numbers, which Ceph reuses, so the operator must compare UUIDs."""
+    numbers = ",".join(str(osd.number) for osd in osds)
+    checks = f"`ceph osd dump` still shows it with {_describe_uuids(osds)}, and every placement group is active"
+    command = f"kubectl rook-ceph -n {namespace} rook purge-osd {numbers} --force"
+    return Remedy(f"only if {condition}, {checks}, purge {format_osds(osds)}", command)
 
 
 def _move_osds_remedy(successor: SuccessorNode, pinned: Sequence[OsdDeployment]) -> Remedy:

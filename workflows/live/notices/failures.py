@@ -52,13 +52,16 @@ def failed_run_notices(situation: Situation, present_rules: Collection[str] = ()
         causes = []  # preflight has cited no rule for the machines that are down
     is_harmless = failure.was_stopped or failure.exit is Exit.INTERRUPTED
     needs_attention = causes and has_work_left(situation.poll) and not is_harmless
+    impact = f"It ended at {failure.failed_at:%Y-%m-%d %H:%M} UTC. {_failure_impact(situation, failure)}"
+    if not is_harmless and failure.expired_remedies(situation.poll):
+        impact += " Its last resort may be out of date, and a new run advises it again if it still applies."
     yield Finding(
         rule,
         _describe(failure, [replace(cause, rule="") if cause.rule == rule else cause for cause in causes]),
         remedies=() if is_harmless else _failure_remedies(situation, failure),
         key=name,
         level=Level.WARNING if needs_attention else Level.INFO,
-        impact=f"It ended at {failure.failed_at:%Y-%m-%d %H:%M} UTC. {_failure_impact(situation, failure)}",
+        impact=impact,
         avoid=(DO_NOT_SUBMIT_YET,) if failure.needs_commit else (),
     )
 

@@ -10,7 +10,8 @@ from guards.core.verdict import Finding, Result
 from guards.exits import Exit
 from guards.kube.access import WORKFLOW
 from guards.output.event_log import encode_event
-from guards.shared.messages.remedies import Remedy, safe_remedy
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.remedies import Action, Remedy, safe_remedy
 from guards.simulator import faults
 from guards.simulator.wire import machines
 from tests.support.cli.enforced import FIRST, Enforced
@@ -42,6 +43,15 @@ def typo(lab: Enforced, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Enfo
 def ended_with(lab: Enforced, code: Exit, message: str, step: str = "workers") -> None:
     said = f"main: Error (exit code {int(code)}): {message}"
     put(lab.person, run("Failed", node(step, "Failed", said), node("report", "Failed", said)))
+    lab.person.advance(5)
+
+
+def refused_for(lab: Enforced, *causes: Finding) -> None:
+    result = Result.failed(Exit.REFUSED, *causes)
+    events = f"[{encode_event(Ended(lab.person.now(), result.exit, result.reason, causes=causes))}]"
+    ended = {"finishedAt": f"{lab.person.now():%Y-%m-%dT%H:%M:%SZ}"}
+    steps = (node(step, "Failed", "main: Error (exit code 3)", events=events) | ended for step in ("workers", "report"))
+    put(lab.person, run("Failed", *steps))
     lab.person.advance(5)
 
 
@@ -122,12 +132,7 @@ def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(l
         Finding("R-ladder", "storage-1 is stuck", remedies=(Remedy("delete it", "kubectl delete machine storage-1"),)),
         Finding("hook", "a hook failed", remedies=(safe_remedy("read its log", "argo logs of-the-hook"),)),
     )
-    result = Result.failed(Exit.REFUSED, *causes)
-    events = f"[{encode_event(Ended(lab.person.now(), result.exit, result.reason, causes=causes))}]"
-    ended = {"finishedAt": f"{lab.person.now():%Y-%m-%dT%H:%M:%SZ}"}
-    steps = (node(step, "Failed", "main: Error (exit code 3)", events=events) | ended for step in ("workers", "report"))
-    put(lab.person, run("Failed", *steps))
-    lab.person.advance(5)
+    refused_for(lab, *causes)
 
     def own() -> list[tuple[str, str]]:
         remedies = lab.document("explain")["remedies"]
@@ -137,6 +142,31 @@ def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(l
     faults.not_ready(lab.person, f"{FIRST}-2")
     lab.person.advance(5)
     assert own() == [("argo logs of-the-hook", "nothing")]
+
+
+@pytest.mark.parametrize("change", ["a machine", "the time"])
+@pytest.mark.parametrize(
+    "action",
+    ["kubectl rook-ceph rook purge-osd 3 --force", AdvisedRun("homelab", replaced_machine=f"{FIRST}-1")],
+    ids=["purge", "replace"],
+)
+def test_stored_destructive_command_is_withheld_once_its_target_may_have_changed(
+    lab: Enforced, action: Action, change: str
+) -> None:
+    """Ceph gives the number of a purged OSD to the next new one."""
+    lab.commit(FIRST)
+    remedies = (safe_remedy("read its log", "argo logs of-the-hook"), Remedy("give its disk up", action))
+    refused_for(lab, Finding("hook", "osd.3 has not returned", remedies=remedies))
+    text = lab.cli("explain").stdout
+    assert (str(action) in text, "out of date" in text) == (True, False)
+
+    if change == "a machine":
+        faults.not_ready(lab.person, f"{FIRST}-2")
+    lab.person.advance(5 if change == "a machine" else 3600)
+
+    text = lab.cli("explain").stdout
+    assert (str(action) in text, "out of date" in text) == (False, True)
+    assert "argo logs of-the-hook" in text
 
 
 def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab: Enforced, tmp_path: Path) -> None:
