@@ -135,7 +135,7 @@ def _attributes(node: ast.ClassDef) -> Iterator[str]:
         if isinstance(member, ast.AnnAssign) and not _code(member.target).startswith("_"):
             text = f": {ast.literal_eval(below.value)}" if isinstance(below, ast.Expr) else ""
             yield f"- `{_code(member.target)}: {_code(member.annotation)}`{text}"
-        elif isinstance(member, ast.FunctionDef) and member.returns and member.decorator_list:  # a property
+        elif isinstance(member, ast.FunctionDef) and member.returns and "property" in map(_code, member.decorator_list):
             yield f"- `{member.name}: {_code(member.returns)}`: {ast.get_docstring(member)}"
 
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from string import Template
+from typing import Any
 
 import yaml
 
@@ -29,7 +30,7 @@ def registered_tags() -> set[str]:
 
 def rule_reference() -> str:
     """Return the page. Raise ValueError if a tag has no entry, or an entry has no tag."""
-    entries = _read_entries("tags.yaml", registered_tags())
+    entries = {tag: Entry(**fields) for tag, fields in _read_entries("tags.yaml", registered_tags()).items()}
     file_tags = registered_tags() - rules.RULES.keys()
     sections: dict[str, tuple[str, Iterable[str]]] = {
         "gate": ("Gate rules", rules.GATE_RULES),
@@ -46,13 +47,13 @@ def rule_reference() -> str:
     )
 
 
-def _read_entries(file: str, tags: set[str]) -> dict[str, Entry]:
-    entries = yaml.safe_load((HERE / file).read_text(encoding="utf-8"))
+def _read_entries(file: str, tags: set[str]) -> dict[str, Any]:
+    entries: dict[str, Any] = yaml.safe_load((HERE / file).read_text(encoding="utf-8"))
     if missing := tags - entries.keys():
         raise ValueError(f"ci/reference/{file} needs an entry for: {', '.join(sorted(missing))}")
     if unused := entries.keys() - tags:
         raise ValueError(f"ci/reference/{file} explains what is not registered: {', '.join(sorted(unused))}")
-    return {tag: Entry(**fields) for tag, fields in entries.items()}
+    return entries
 
 
 def _link(title: str) -> str:
@@ -81,10 +82,10 @@ def _remediation_table(entries: Mapping[str, Entry]) -> str:
 
 
 def _doctor_table() -> str:
-    entries = _read_entries("doctor.yaml", {check.name for check in CHECKS})
+    requirements = _read_entries("doctor.yaml", {check.name for check in CHECKS})
     rows = []
     for check in CHECKS:
         has_heading = check.name in registered_tags()  # an anchor must be unique
         name = f"`{check.name}`" if has_heading else _anchored(check.name)
-        rows.append((name, entries[check.name].means, entries[check.name].do))
-    return table(("Check", "Requirement", "If it fails"), rows)
+        rows.append((name, requirements[check.name]))
+    return table(("Check", "Requirement"), rows)

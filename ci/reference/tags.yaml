@@ -11,8 +11,7 @@ back-off:
   do: Wait, or change any annotation of the pool to make the controller retry now.
 baseline:
   means: The run reads [what works on the next machine](workloads.md), on a recent successor or in the whole cluster, or cannot read it. The tag also
-    marks a machine that is not compared, because it was down or went without a permit, and the node tests that an old Node did not pass.
-    A test that passes on no Node holds the rollout.
+    marks what is not compared.
   do: Usually nothing. If the read fails, check the workload cluster's API server, or run `capi-rollout connect`. If a
     [node test](workloads.md#the-node-test) passes on no Node, fix the printed cause, or waive that test.
 budget:
@@ -22,8 +21,8 @@ certificates:
   means: The certificates of a held control-plane machine expire on the given date. The run alerts you if the rollout may miss it.
   do: Let a run replace the control plane before then. You may need an earlier window or a shorter `soak`.
 check:
-  means: One of your [health checks](checks.md), or one that a `storage` entry adds, holds the next machine. It fails, has no current
-    result, or has not yet passed for `stableFor`. `plan` lists the checks under this tag, even if they pass.
+  means: One of your [health checks](checks.md), or one that a `storage` entry adds, holds the next machine. It fails, has no current result, or has
+    not yet passed for `stableFor`.
   do: Wait, or repair what the check reports. **Do not override the gate while storage rebuilds, because the next machine may have the last
     copy.**
 cycle:
@@ -46,10 +45,9 @@ downtime:
 freed-host:
   means: A removed machine has freed a [host without a BMC](hosts.md), which Sidero wipes only after a reboot. The run has rebooted the
     host, [withholds the reboot](hosts.md#a-withheld-reboot) to protect data, or needs your help with the reboot or the wipe.
-  do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists
-    elsewhere, and that etcd has its quorum without a control-plane host.** Do not reset a host while it is being wiped.
-    The waivers are `last-copy/MACHINE` for another deleted Machine, `last-copy/NAMESPACE/NAME` for data without another copy, and
-    `last-copy/POOL` for unreadable storage. There is none for a failed machine, so bring that back.
+  do: Follow the message if it asks you to act. **A reboot lets Sidero erase all disks of the host, so make sure that their data exists elsewhere, and
+    that etcd has its quorum without a control-plane host.** Do not reset a host while it is being wiped. If another machine has failed, no waiver
+    helps, so bring it back.
 gate:
   means: The gate is not known to be in effect, or cannot hold a pool, or the run cannot write a permit.
     `verify` also reports a gate that git does not sync together with its pools, or that arrives with a change to their machines. `plan` warns of
@@ -111,12 +109,11 @@ repair:
   do: Bring the machine back if you can. Otherwise run the command that `capi-rollout explain` prints. **With `--data-exists-elsewhere`,
     the machine is wiped, so make sure that it is true.**
 repair-after:
-  means: A machine has been down for less than `repairAfter`, so it may only be rebooting. `--replace` does not wait for one that was down when
-    the command asked, if all other Nodes' heartbeats are fresh.
+  means: A machine has been down for less than `repairAfter`, so it may only be rebooting.
   do: Wait, or bring the machine back.
 replacement:
-  means: The run reports on the replacement of one machine. A replacement is *open* from the removal of the old machine until the new one is
-    available, its hooks, soak time and checks have passed, and any [baseline](workloads.md) works again. Meanwhile it can hold the next machine.
+  means: A replacement is *open* from the removal of the old machine until the new one is available, its hooks, soak time and checks have passed, and
+    any [baseline](workloads.md) works again. Meanwhile it can hold the next machine.
   do: Wait if a run is active. Otherwise submit one, unless the message says that none is needed. **Closing a replacement with `gate skip`
     can let the next machine go before the data is rebuilt.**
 replace:
@@ -128,9 +125,8 @@ go-ahead:
     stays, and the run exits with code 3.
   do: Repeat the command, and keep it running until it has deleted the Machine. If you do not, undo the work of any `beforeMachine` hooks.
 retry:
-  means: A [faulty successor](runbook.md#a-successor-is-ready-but-does-not-work) must be replaced again. That starts once all other
-    machines are available. A run that names it only in the parameter `repairMachines` exits with code 3 if no commit has outdated it, or
-    Cluster API would not replace it next.
+  means: A [faulty successor](runbook.md#a-successor-is-ready-but-does-not-work) must be replaced again. That starts once all other machines are
+    available.
   do: Follow `capi-rollout explain`, which prints the `submit --replace` command. **With `--data-exists-elsewhere`, that machine is wiped even
     though checks fail.**
 scale-down:
@@ -159,8 +155,8 @@ unused-permit:
   means: The controller does not use its permit, and a back-off does not explain that.
   do: Fix the error in the message, or read the controller's log with the printed command.
 workload:
-  means: Something that worked on a replaced Node [does not work yet](workloads.md), has not yet worked for 30 seconds, or has broken again.
-    The tag also marks a failed node test, a new Node that [offers less than the old one](workloads.md#what-a-node-offers), and a workload that has broken elsewhere during the rollout.
+  means: Something that worked on a replaced Node [does not work yet](workloads.md) or has broken again. The tag also marks a failed node test, a new
+    Node that [offers less than the old one](workloads.md#what-a-node-offers), and a workload that has broken elsewhere during the rollout.
   do: Wait while the new Node starts its pods. Otherwise fix the named pod, or
     [revert the commit](workloads.md#when-it-holds) and submit a run. If the loss is intended, run the
     printed `gate skip --workloads` command.
@@ -171,8 +167,8 @@ disruption-budget:
     The drain would never end.
   do: Add a replica, or correct the budget. If Longhorn or CloudNativePG owns it, add a `storage` entry instead.
 downgrade:
-  means: The control plane would go back to a minor version that none of its machines runs. If it goes back by only one, `verify` just
-    warns, because the commit may revert an unfinished upgrade. The same goes for [etcd on Talos](design/decisions.md#the-version-of-etcd).
+  means: The control plane would go back to a minor version that none of its machines runs. The same goes for [etcd on
+    Talos](design/decisions.md#the-version-of-etcd).
   do: Keep or restore the control plane's version in git. You can still revert Talos workers, but kubeadm workers need the control plane's
     minor version. **If you waive `downgrade/POOL/etcd` by mistake, a member is wiped, and its successor cannot join.**
 host-contention:
@@ -197,13 +193,12 @@ kubelet-skew:
   do: Revert the control plane's version, and upgrade the workers first.
 last-copy:
   means: The next machine may have the only copy of data in one of your `storage` systems, or that system would lose its quorum without it.
-    A [dead worker](storage.md#a-dead-worker) is also held until other copies are proven.
+    A [dead worker](storage.md#a-faulty-machine) is also held until other copies are proven.
   do: Wait for the rebuild, or add the copy that the message asks for. **If you waive `last-copy/NAMESPACE/NAME`, that data can be lost.**
 local-volume:
   means: The next machine has a node-local volume, bound or retained, that neither `storage` nor `volumes` covers. Or it may
     have an application's data in a [`hostPath`](storage.md#data-in-a-hostpath).
-  do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the
-    machine.** A volume without a claim is waived by its own name, and a `hostPath` as `NAMESPACE/WORKLOAD/PATH`.
+  do: Move the data, or [declare what protects it](storage.md). **If you waive `local-volume/NAMESPACE/CLAIM`, the volume is lost with the machine.**
 minor-skip:
   means: The control plane would skip a minor version of Kubernetes.
   do: Commit and roll out one minor version at a time.
@@ -223,9 +218,8 @@ removed-flag:
     kubeadm, reverting the commit is not enough.** The provider has already written the new version and flags to the workload cluster's
     `kubeadm-config` ConfigMap, so restore that before another control-plane machine joins.
 storage-setup:
-  means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild. Or the entry
-    says that the disks are kept, and your provider erases them.
-    With LINSTOR's `apiTLS`, a volume without a known count holds its machines, and one that the metrics lack holds them all.
+  means: A setting of your storage system would block the machine's drain, its storage steps or the rebuild. Or the entry says that the disks are
+    kept, and your provider erases them.
   do: Change the setting that the message names. **If you waive `storage-setup/NAMESPACE/NAME`, lost copies may not be rebuilt.**
 undrained-node:
   means: Cluster API would not drain the next machine's Node, so [the run does](providers.md#the-runs-own-drain). It waits for that, lacks its account for it,
@@ -234,14 +228,12 @@ undrained-node:
     Let other pods run on another Node, or label them `cluster.x-k8s.io/drain=skip`, and
     submit a run. **If you waive `undrained-node/POOL`, its pods stop abruptly, and a database can lose its last commits.**
 talos-config:
-  means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked. `verify`
-    reports these problems as [talos-patch](#talos-patch) and [talos-version](#talos-version).
+  means: The new machine's Talos configuration is invalid, does not fit its Talos or Kubernetes version, or could not be checked.
   do: Correct the [patch](configuration.md#talos-patches) or the version in git. If talosctl is older than the pool's
     `talosVersion`, set the tag that the message names. To skip only the comparison of versions, waive
     `talos-config/POOL/version`. **If you waive a real error, the old machine is wiped, and its successor does not start.**
 unguarded-volume:
-  means: Neither `storage` nor `volumes` accounts for a bound or retained volume, or a storage system, so the run waits before the first
-    machine. A check for a whole driver does not account for a volume that may have one replica.
+  means: Neither `storage` nor `volumes` accounts for a bound or retained volume, or a storage system, so the run waits before the first machine.
   do: Add one of the printed lines to `rollout.yaml`, stop the run, run `capi-rollout install`, and submit a new one.
     **Nothing protects a volume that you declare `external` or `disposable`.**
 version-skew:
@@ -319,13 +311,12 @@ last-run:
   do: Check the machines with `capi-rollout explain`, which also prints the next command. To acknowledge the failure, submit with
     `--acknowledge`.
 stopped:
-  means: A person has stopped the rollout, or has terminated or deleted a run, or the [Lease was lost](runbook.md#if-the-lease-is-lost). Each pool stays held until a person's run for it passes preflight.
-    No commit ends the stop, not even a revert. Neither does a run that was created before the stop, or Argo's *Retry*.
-    Deleting a triggered run before its preflight is no stop, so the backstop can create that run again.
+  means: A person has stopped the rollout, or has terminated or deleted a run, or the [Lease was lost](runbook.md#if-the-lease-is-lost). Only a run
+    that you submit afterwards [ends the stop](unattended.md#what-starts-a-run-and-what-ends-a-stop).
   do: Continue with `capi-rollout submit`, or finish only the current machine with `capi-rollout stop --after-machine`.
 not-requested:
   means: The trigger has started a run, but its event may be a repeated one. The control plane has not changed for a week, or since
-    the [gate or the backstop was installed](design/decisions.md#the-baseline). Or it is up to date and no earlier run is recorded, as after a move.
+    the [gate or the backstop was installed](design/decisions.md#changes-from-before-the-installation). Or it is up to date and no earlier run is recorded, as after a move.
   do: See what is held with `capi-rollout plan`. If you want that rollout, start it with `capi-rollout submit`.
 max-surge:
   means: A pool's `maxSurge` is not 0, so its rollout needs a spare machine. The default is 1.
@@ -397,9 +388,8 @@ note:
   means: The run warns of something in the objects that it reads.
   do: Check the object that the message names.
 etcd-member:
-  means: The control-plane machine that `submit --replace` has deleted is still a member of etcd. The member counts towards the quorum, so
-    etcd tolerates one failure less, and admits no new member. No run removes another control-plane machine meanwhile.
-    The tag also marks the member of a Ready Talos machine that is dead, or stuck as a learner.
+  means: The control-plane machine that `submit --replace` has deleted is still a member of etcd. The member counts towards the quorum, so etcd
+    tolerates one failure less, and admits no new member. The tag also marks the member of a Ready Talos machine that is dead, or stuck as a learner.
   do: Repair or replace the machine of a faulty member. For a deleted machine, run the printed `talosctl etcd remove-member`, and then the printed `submit`.
     **Use the printed ID, because the successor can have the same name.**
 quorum-hold:
@@ -409,10 +399,9 @@ required-condition:
   means: A Ready machine counts as unavailable, because one of `requiredConditions` is not True.
   do: Check whatever sets the condition. If only workers have it, require it as `workers:TYPE`.
 stray-node:
-  means: A Node has belonged to no Machine for five minutes, for example because a replaced host has started its old installation again. It
-    holds nothing, and is seen only in a connected cluster.
+  means: A Node has belonged to no Machine for five minutes, for example because a replaced host has started its old installation again. It holds
+    nothing.
   do: Cordon it, and [find out what it is](runbook.md#a-node-without-a-machine). **It may have the last copy of some data, or an etcd member.**
-    If Cluster API never managed it, waive `stray-node/NODE`.
 expiring:
   means: A Talos credential, a certificate in a workload cluster's kubeconfig, or the certificates of a control-plane machine expire within
     14 days, or have expired.
@@ -433,8 +422,8 @@ stuck-deletion:
   do: "[Remove that obstacle](runbook.md#a-deletion-that-does-not-end). **Storage may block a drain to protect a last copy, so skip
     a stage only if the machine's data exists elsewhere. Never remove the Machine's finalizer or an etcd hook.**"
 held-worker:
-  means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, and the message says whether
-    the backstop is about to replace it, or why it stays. For example, it may hold the last copy of some data, or two successors in a row have failed.
+  means: A machine is down, or its [MachineHealthCheck](providers.md#machinehealthchecks) wants it deleted, and the message says whether the backstop
+    is about to replace it, or why it stays.
   do: Bring the machine back. Or else [replace it](runbook.md#replace-one-machine), but only once its data exists elsewhere.
 unserved-hook:
   means: A drained control-plane machine waits at the etcd hook, but the provider is not working on it.
@@ -589,8 +578,8 @@ plaintext-secret:
   means: A Secret is in the repository unencrypted.
   do: Encrypt it with SOPS. If it was pushed, replace the credential.
 protect:
-  means: The setting [`protect`](gitops.md#protect-pools) will reject the commit's deletion or scale-down, or hold the scale-down until you
-    submit a run. `doctor` has a [check](#checks-of-doctor) of the same name.
+  means: The setting [`protect`](gitops.md#protect-pools) will reject the commit's deletion or scale-down, or hold the scale-down until you submit a
+    run.
   do: Scale down one machine at a time, and let your storage rebuild after each. Delete a pool only once it is empty. **The printed command
     that allows a rejected change lets all those machines go at once, which can lose data.**
 provider-version:
@@ -623,9 +612,9 @@ teardown:
   means: The commit would destroy machines without a rollout. It removes or powers off a host, removes a Namespace or CRD that machines
     need, or removes a cluster together with its protection. The tag also warns of a pool that is scaled to zero,
     and of new host labels that leave a pool too few hosts.
-  do: Undo that change, or remove the machines in an earlier commit. Moving an object to another Application or Kustomization counts as
-    removing it, so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). `protect` rejects most of these deletions, but the
-    sync keeps retrying them. **Nothing stops a power-off, or a prune once the protection has ended.**
+  do: Undo that change, or remove the machines in an earlier commit. Moving an object to another Application or Kustomization counts as removing it,
+    so first [keep it from being pruned](gitops.md#keep-the-namespace-and-the-crds). **Nothing stops a power-off, or a prune once the protection has
+    ended.**
 twice:
   means: An object is defined or applied twice.
   do: Keep one definition, and let one Application, Kustomization or HelmRelease apply it. **The one that stops applying it may prune it.

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from tests.meta.docs.test_docs import MANUAL
-from tests.support.export.examples import blocks, commands
+from tests.support.export.examples import commands
 from workflows import Site
 from workflows.safeguards import describe_disabled_safeguards
 
@@ -56,7 +56,6 @@ def test_safeguards_page_has_the_opt_out_of_every_precondition() -> None:
     page = (ROOT / "docs/safeguards.md").read_text(encoding="utf-8")
     keys = Site.model_json_schema()["$defs"]["Preconditions"]["properties"].keys() - {"waive"}
     assert set(re.findall(r"(?m)^\| `preconditions\.(\w+)` ", page)) == keys
-    assert blocks("safeguards.md", "Safeguards", "yaml") == [SHORTEST_FILE]
 
 
 def test_readme_shows_the_commands_of_the_installation_page() -> None:

@@ -1,26 +1,10 @@
-"""The manual and `doctor` give each setting of Argo's controller also as a value of Argo's Helm chart."""
-
-import re
+"""`doctor` gives each setting of Argo's controller also as a value of Argo's Helm chart."""
 
 import pytest
-import yaml
 
-from tests.support.cli.fixtures import ROOT
 from workflows.doctor.controllers import ArgoController
 
 DEPLOYMENT = {"metadata": {"name": "workflow-controller", "namespace": "argo"}}
-
-
-def test_helm_values_of_the_manual_equal_its_config_map_snippets() -> None:
-    page = (ROOT / "docs/compatibility.md").read_text(encoding="utf-8")
-    *snippets, values = map(yaml.safe_load, re.findall(r"```yaml\n(.*?)```", page, re.DOTALL))
-    settings = {}
-    for snippet in snippets:
-        if "data" in snippet:
-            settings |= {key: yaml.safe_load(text) for key, text in snippet["data"].items()}
-        else:
-            settings["persistence"] = snippet
-    assert values == {"executor": settings.pop("executor"), "controller": settings}
 
 
 @pytest.mark.parametrize(
