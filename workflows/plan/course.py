@@ -1,11 +1,10 @@
 """Predict the course of one cluster's rollout: what starts it, what it waits for, and what it leaves for a person.
 
-`course_from_git` takes the settings from the WorkflowTemplate in the repository, and `course_of_preview` from the
-installed one.
+`course_from_git` reads the facts from the repository, and `course_of_preview` from the live cluster.
 """
 
 import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 
@@ -16,21 +15,16 @@ from guards.core.model import Pool
 from guards.core.stops.pools import stopped_pools_with_work
 from guards.core.wording import commands
 from guards.judge.bootstrap_manifests import find_outdated_addons
-from guards.parameters import AutomaticRuns, Parameters, Scope
+from guards.parameters import Parameters, Scope
 from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.storage import StorageEntry
 from workflows.gitops.range_analysis import ClusterKey, PoolChange, PoolReduction, RangeAnalysis
 from workflows.live.gate import are_all_pools_gated
 from workflows.plan.cluster_changes import changes_in_order, read_git_parameters, unread_changes
 from workflows.plan.hooks import describe_hooks
-from workflows.plan.model import Course, Start, Starter, Step
+from workflows.plan.model import Course, Step
 from workflows.plan.preview import RunPreview
-from workflows.plan.start import (
-    START_WITHOUT_PERMITS,
-    GatedCommit,
-    gated_start,
-    is_control_plane_watched,
-    ungated_start,
-)
+from workflows.plan.start import ClusterCommit, predict_commit_start
 from workflows.plan.storage import describe_storage_steps, summarize_storage_entry
 from workflows.plan.waits import describe_checks, list_waits, predict_window_fit
 
@@ -40,47 +34,26 @@ _ADDONS_DOCS = "docs/your-first-upgrade.md#5-update-the-add-ons"
 def course_from_git(cluster_key: ClusterKey, analysis: RangeAnalysis, *, is_feasible: bool) -> Course:
     changes = changes_in_order(cluster_key, analysis)
     parameters = read_git_parameters(cluster_key, analysis)
-    start = _start_from_git(cluster_key, analysis, parameters) if is_feasible else None
-    afterwards = tuple(_remaining_steps(changes)) if is_feasible else ()
-
-    pools = [change.pool for change in changes if not analysis.is_pool_exempt(cluster_key, change.pool)]
-    if pools and parameters is None and cluster_key in analysis.worker_order_by_gated_cluster:
+    commit = ClusterCommit(
+        changes=changes,
+        pools=[change.pool for change in changes],
+        parameters=parameters,
+        run=AdvisedRun(cluster_key.cluster_name, cluster_key.namespace, watch=True),
+        is_gated=cluster_key in analysis.worker_order_by_gated_cluster,
+        held_scopes=_scopes_needing_permits(cluster_key, analysis),
+        has_unread=bool(unread_changes(cluster_key, analysis)),
+    )
+    pools = [pool for pool in commit.pools if not analysis.is_pool_exempt(cluster_key, pool)]
+    if pools and parameters is None and commit.is_gated:
         text = "Windows and approvals were not checked: this repository applies no valid WorkflowTemplate."
-        return Course(start=start, waits=(Step(text=text),), afterwards=afterwards)
+        return _build_course(commit, [Step(text=text)], will_roll=is_feasible)
     if not (pools and parameters and parameters.enforce):
-        return Course(start=start, afterwards=afterwards)
+        return _build_course(commit, [], will_roll=is_feasible)
 
     # A pool with one machine has no second machine to stop before, so its approval delays the next pool instead.
     waits = list_waits(parameters, {pool: pool.replicas for pool in pools}, lambda pool, _later: pool.replicas == 1)
-    return Course(
-        start=start,
-        waits=tuple(waits),
-        afterwards=afterwards,
-        storage=_summarize_storage(parameters),
-        settings=(*describe_checks(parameters, pools), *_describe_steps(parameters)),
-    )
-
-
-def _start_from_git(cluster_key: ClusterKey, analysis: RangeAnalysis, parameters: Parameters | None) -> Start | None:
-    pools = [change.pool for change in analysis.rollouts_by_cluster.get(cluster_key, ())]
-    if cluster_key not in analysis.worker_order_by_gated_cluster:
-        return ungated_start(parameters) if _rolls_by_itself(pools) else None
-    scopes = _scopes_needing_permits(cluster_key, analysis)
-    if not scopes:
-        return START_WITHOUT_PERMITS if _rolls_by_itself(pools) else None
-
-    commit = GatedCommit(
-        scopes=scopes,
-        replaces_control_plane=any(pool.scope is Scope.CONTROL_PLANE for pool in pools),
-        has_unread=bool(unread_changes(cluster_key, analysis)),
-        is_watched=parameters is None or is_control_plane_watched(parameters.control_plane_provider, pools),
-    )
-    run = AdvisedRun(cluster_key.cluster_name, cluster_key.namespace, watch=True)
-    return gated_start(commit, parameters.automatic_runs if parameters else AutomaticRuns.UNKNOWN, run)
-
-
-def _rolls_by_itself(pools: Sequence[Pool]) -> bool:
-    return any(pool.strategy.type != "OnDelete" for pool in pools)
+    settings = *describe_checks(parameters, pools), *_describe_steps(parameters)
+    return _build_course(commit, waits, parameters.storage, settings, will_roll=is_feasible)
 
 
 def _scopes_needing_permits(cluster_key: ClusterKey, analysis: RangeAnalysis) -> set[Scope]:
@@ -106,36 +79,21 @@ def _scopes_needing_permits(cluster_key: ClusterKey, analysis: RangeAnalysis) ->
 
 
 def course_of_preview(preview: RunPreview, *, is_feasible: bool) -> Course:
-    will_roll = is_feasible and bool(preview.revision_range)
-    return Course(
-        start=_live_start(preview) if will_roll else None,
-        waits=tuple(_live_waits(preview)),
-        afterwards=tuple(_remaining_steps(preview.pool_changes)) if will_roll else (),
-        storage=_summarize_storage(preview.requested) if preview.pool_changes or not preview.revision_range else (),
-        settings=tuple(_describe_steps(preview.requested)),
-    )
-
-
-def _live_start(preview: RunPreview) -> Start | None:
-    poll, situation = preview.poll, preview.situation
-    changed_pools = [change.pool for change in preview.pool_changes]
-    if not preview.is_enforced:
-        return ungated_start(poll.parameters) if _rolls_by_itself(changed_pools) else None
-    scopes = {pool.scope for pool in preview.pools_needing_permits}
-    if not scopes:
-        return START_WITHOUT_PERMITS if _rolls_by_itself(changed_pools) else None
-
-    if stopped_pools_with_work(poll, situation.request_record):  # the stop's finding has the command
-        return Start(by=Starter.PERSON, text="A stop holds the machines until you end it.")
-
-    is_watched = is_control_plane_watched(poll.parameters.control_plane_provider, poll.pools)
-    commit = GatedCommit(
-        scopes=scopes,
-        replaces_control_plane=any(pool.scope is Scope.CONTROL_PLANE for pool in changed_pools),
+    poll = preview.poll
+    commit = ClusterCommit(
+        changes=preview.pool_changes,
+        pools=poll.pools,
+        parameters=poll.parameters,
+        run=replace(commands.submit(poll), watch=True),
+        is_gated=preview.is_enforced,
+        held_scopes={pool.scope for pool in preview.pools_needing_permits},
         has_unread=bool(preview.unevaluated_changes),
-        is_watched=is_watched and not poll.snapshot.control_plane_kind_error,
+        is_stopped=bool(stopped_pools_with_work(poll, preview.situation.request_record)),
+        has_unsupported_control_plane=bool(poll.snapshot.control_plane_kind_error),
     )
-    return gated_start(commit, poll.parameters.automatic_runs, replace(commands.submit(poll), watch=True))
+    storage = preview.requested.storage if preview.pool_changes or not preview.revision_range else ()
+    will_roll = is_feasible and bool(preview.revision_range)
+    return _build_course(commit, _live_waits(preview), storage, _describe_steps(preview.requested), will_roll=will_roll)
 
 
 def _live_waits(preview: RunPreview) -> Iterator[Step]:
@@ -152,8 +110,21 @@ def _live_waits(preview: RunPreview) -> Iterator[Step]:
     yield from list_waits(poll.parameters, machine_counts, partial(is_canary_for, poll), f"{fit.text}." if fit else "")
 
 
-def _summarize_storage(parameters: Parameters) -> tuple[str, ...]:
-    return tuple(map(summarize_storage_entry, parameters.storage))
+def _build_course(
+    commit: ClusterCommit,
+    waits: Iterable[Step],
+    storage: Iterable[StorageEntry] = (),
+    settings: Iterable[str] = (),
+    *,
+    will_roll: bool,
+) -> Course:
+    return Course(
+        start=predict_commit_start(commit) if will_roll else None,
+        waits=tuple(waits),
+        afterwards=tuple(_remaining_steps(commit.changes)) if will_roll else (),
+        storage=tuple(map(summarize_storage_entry, storage)),
+        settings=tuple(settings),
+    )
 
 
 def _describe_steps(parameters: Parameters) -> Iterator[str]:

@@ -6,13 +6,14 @@ from pathlib import Path
 import pytest
 
 from guards.core.request_record import Stop
-from guards.parameters import SCOPES
+from guards.parameters import SCOPES, Scope
 from guards.shared.preconditions import PER_MACHINE_RULES
 from tests.support.plan.enforced import GATED, change, gated_commit, planned
 from tests.support.plan.removals import outputs
 from tests.support.status.world import Person, parameters, reader
 from tests.support.verify.talos_versions import CONFIG, pools
 from tests.support.verify.trees import CLUSTER, newer
+from workflows.gitops.range_analysis import PoolReduction
 from workflows.live.mode import DetectedMode
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan, of_files
@@ -53,6 +54,17 @@ def test_start_follows_the_trigger_and_the_backstop(
     start = found.clusters[0].course.start
     assert (start.by, start.command, found.clusters[0].decision) == (by, command, "roll")
     assert [text.count(" submit --") for text in outputs(found)] == [int(bool(command))] * 3
+
+
+@pytest.mark.parametrize(("backstop", "by"), [("continue", "person"), ("all", "trigger")])
+def test_smaller_control_plane_releases_workers_only_if_they_need_no_person(
+    tmp_path: Path, backstop: str, by: str
+) -> None:
+    analysis = gated_commit(tmp_path, backstop=backstop)
+    (key,) = analysis.rollouts_by_cluster
+    smaller = PoolReduction("TalosControlPlane", "homelab-cp", Scope.CONTROL_PLANE, 5, 3, "replicas 5 → 3")
+    (plan,) = of_files(replace(analysis, reductions_by_cluster={key: [smaller]})).clusters
+    assert (plan.course.start.by, "--scope" in plan.course.start.command) == (by, False)
 
 
 @pytest.mark.parametrize(("text", "by"), [(GATED, "unknown"), (CLUSTER, "sync")])
