@@ -28,9 +28,10 @@ from workflows.gitops.changes.enforced import (
     late_gate_notices,
     read_list_parameter,
 )
-from workflows.gitops.changes.model import ClusterKey
+from workflows.gitops.changes.model import ChangesByCluster
 from workflows.gitops.changes.removals import find_pool_reductions
 from workflows.gitops.changes.replacements import find_replaced_pools
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import Severity, VerifyFinding, make_error
 from workflows.gitops.notices import objections
 from workflows.gitops.notices.caused import apply_rule, scratch_copy
@@ -116,7 +117,7 @@ def judge_commit(trees: GitRange, base_revision: str) -> Judgement:
     )
 
 
-def _find_rollouts(after: Tree, before: Tree) -> tuple[objections.ChangesByCluster, list[VerifyFinding]]:
+def _find_rollouts(after: Tree, before: Tree) -> tuple[ChangesByCluster, list[VerifyFinding]]:
     """Return the pools whose machines are replaced, or else the errors about a changed pool that cannot be read."""
     try:
         return find_replaced_pools(after, before), []

@@ -24,8 +24,9 @@ from workflows.gitops.appliers.pruning import PruneOutcome
 from workflows.gitops.changes.enforced import (
     read_run_parameters,
 )
-from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolGrowth, PoolReduction
+from workflows.gitops.changes.model import ANY_CLUSTER, ChangesByCluster, PoolChange, PoolGrowth, PoolReduction
 from workflows.gitops.changes.removals import find_pool_growths
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.clusters.topology import TOPOLOGY_PATH
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.git_range import base_revision_of, find_uncommitted_manifests, leads_backwards, open_git_range
@@ -35,7 +36,7 @@ from workflows.gitops.notices import protection
 from workflows.gitops.notices.deleted_pools import emptied_pool_notices
 from workflows.gitops.notices.gate_changes import new_exemption_notices
 from workflows.gitops.notices.missing_templates import MissingTemplate
-from workflows.gitops.notices.objections import ChangesByCluster, delayed_worker_notice
+from workflows.gitops.notices.objections import delayed_worker_notice
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.repository import settings
 from workflows.gitops.repository.git import CommitUnavailable

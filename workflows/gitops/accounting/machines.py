@@ -29,9 +29,9 @@ from guards.kube.access import BOOTSTRAP_GROUP, CLUSTER, MACHINE_HEALTH_CHECK, S
 from workflows.gitops.accounting import topology
 from workflows.gitops.accounting.fields import is_label_or_annotation, is_path_under, significant_edits
 from workflows.gitops.accounting.model import Doubt, ObjectDiff, doubt_from_diff, namespace_of
-from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey, PoolChange, PoolReduction
-from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.changes.model import ANY_CLUSTER, PoolChange, PoolReduction
 from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import declared_cluster_name, resolve_references
 from workflows.gitops.edits.effect import Effect, find_resume_effects
 from workflows.gitops.edits.schema import get_spec_schema, has_field

@@ -15,7 +15,8 @@ from typing import NamedTuple
 
 from guards.shared.located import SourceLocation
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
+from workflows.gitops.changes.model import ANY_CLUSTER
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import VerifyFinding
 from workflows.gitops.objects import Object
 from workflows.gitops.tree import AppliedObject, Tree

@@ -22,9 +22,9 @@ from workflows.gitops.accounting import fields
 from workflows.gitops.accounting.fields import plain_value_at
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.pairs import cluster_key_of
 from workflows.gitops.clusters.references import class_inline_templates, class_template_refs
 from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.objects import Object

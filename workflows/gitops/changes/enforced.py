@@ -9,9 +9,9 @@ from guards.kube.access import CLUSTER
 from guards.kube.capi.control_planes.registry import POOL_KINDS
 from guards.shared.located import SourceLocation
 from workflows.gitops.changes.focus import split_by_cluster
-from workflows.gitops.changes.model import ClusterKey, PoolChange
-from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.changes.model import PoolChange
 from workflows.gitops.clusters.exempt import find_run_parameters
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.rules.gate import find_gate_coverage_gaps, is_gated
 from workflows.gitops.rules.pruned import has_machines

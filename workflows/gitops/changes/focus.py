@@ -7,9 +7,8 @@ from collections.abc import Iterable, Iterator
 from copy import copy
 
 from guards.kube.access import CLUSTER, MACHINE_HEALTH_CHECK
-from workflows.gitops.changes.model import ClusterKey
-from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters import topology
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import resolve_references
 from workflows.gitops.objects import may_be_same_namespace
 from workflows.gitops.rules.pruned import has_machines

@@ -6,21 +6,8 @@ from guards.core.model import Pool
 from guards.judge.successor import Successor
 from guards.parameters import Scope
 from guards.shared.located import SourceLocation
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import NO_PLACE
-
-
-@dataclass(frozen=True, slots=True, order=True)
-class ClusterKey:
-    """The identity of a Cluster in a GitOps repository.
-
-    `destination` is the management cluster that the manifest is applied to, because two management clusters may each
-    have a Cluster with the same namespace and name.
-    """
-
-    destination: str
-    namespace: str
-    cluster_name: str
-
 
 ANY_CLUSTER = ClusterKey(destination="", namespace="", cluster_name="")
 """Stands for every cluster, if a change belongs to no particular one."""
@@ -41,6 +28,9 @@ class PoolChange:
     """For a control plane, its next machine after the commit."""
     old_talos: str = ""  # the release that a machine gets before the commit; empty if it is unknown or not Talos
     new_talos: str = ""
+
+
+ChangesByCluster = dict[ClusterKey, list[PoolChange]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,11 +23,11 @@ from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
-from workflows.gitops.changes.model import ClusterKey, PoolGrowth, PoolReduction
-from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.changes.model import PoolGrowth, PoolReduction
 from workflows.gitops.changes.standalone_machines import is_control_plane_machine
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_all_objects, pair_with_base_objects
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.edits.kubeadm_webhooks import needs_odd_replicas
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pruned

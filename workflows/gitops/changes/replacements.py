@@ -16,16 +16,16 @@ from guards.judge.talos_version_sources import name_running_talos
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
 from guards.parameters import Scope
-from workflows.gitops.changes.model import ClusterKey, PoolChange
+from workflows.gitops.changes.model import PoolChange
 from workflows.gitops.clusters import comparison, topology
-from workflows.gitops.clusters.pairs import find_cluster_name
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import resolve_references
 from workflows.gitops.clusters.successor_reader import SuccessorReader
 from workflows.gitops.edits.effect import Effect, pool_version, short_field_name
 from workflows.gitops.objects import Object, group_pairs
 from workflows.gitops.rules import pools, rejected
 from workflows.gitops.rules.parallel import TopologyCluster, find_rolling_pools
-from workflows.gitops.tree import AppliedObject, ObjectChange, Tree
+from workflows.gitops.tree import ObjectChange, Tree
 
 
 def find_replaced_pools(new_tree: Tree, old_tree: Tree) -> dict[ClusterKey, list[PoolChange]]:
@@ -79,15 +79,6 @@ def _changes_of(new_tree: Tree, old_tree: Tree, pair: ObjectChange) -> Iterator[
         new_cluster = TopologyCluster(new_tree, new_applier, new)
         old_cluster = TopologyCluster(old_tree, old_applier, old)
         yield from _find_topology_changes(new_cluster, old_cluster)
-
-
-def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
-    applier, manifest = applied
-    return ClusterKey(
-        destination=applier.destination_cluster_id,
-        namespace=manifest.namespace or applier.default_namespace,
-        cluster_name=find_cluster_name(tree, applied),
-    )
 
 
 def _as_pool(manifest: Object) -> Pool:

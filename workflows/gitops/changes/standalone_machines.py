@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
 from guards.shared.naming import CONTROL_PLANE_LABEL
-from workflows.gitops.changes.model import ClusterKey, PoolReduction
-from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.changes.model import PoolReduction
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.pruned import has_machines

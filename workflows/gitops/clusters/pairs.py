@@ -1,6 +1,7 @@
 """Determine which Cluster API objects must be applied before others, and to which cluster each belongs."""
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT, ROLLOUT_PERMIT
 from guards.shared.naming import permit_name
@@ -12,6 +13,19 @@ from workflows.gitops.tree import CLUSTERCTL_VARIABLE, AppliedObject, Tree, clos
 _UNKNOWN_CLUSTER = ""
 _SKIPPED_KEY = "\0"
 """The key for irrelevant kinds in `Tree.index_visible_objects`, which needs one for every object. No name equals it."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class ClusterKey:
+    """The identity of a Cluster in a GitOps repository.
+
+    `destination` is the management cluster that the manifest is applied to, because two management clusters may each
+    have a Cluster with the same namespace and name.
+    """
+
+    destination: str
+    namespace: str
+    cluster_name: str
 
 
 def find_apply_order_pairs(tree: Tree) -> Iterator[tuple[AppliedObject, AppliedObject]]:
@@ -75,6 +89,15 @@ def _cluster_of_control_plane(tree: Tree, applier: Applier, item: Object) -> str
         if any(reference.points_to(item) for reference in list_references(cluster)):
             return cluster.name
     return _UNKNOWN_CLUSTER
+
+
+def cluster_key_of(tree: Tree, applied: AppliedObject) -> ClusterKey:
+    applier, manifest = applied
+    return ClusterKey(
+        destination=applier.destination_cluster_id,
+        namespace=manifest.namespace or applier.default_namespace,
+        cluster_name=find_cluster_name(tree, applied),
+    )
 
 
 def find_cluster_name(tree: Tree, applied: AppliedObject) -> str:

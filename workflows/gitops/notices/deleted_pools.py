@@ -4,8 +4,9 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from guards.core.wording.phrases import join_truncated
 from guards.parameters import Scope
-from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.changes.model import PoolReduction
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.rules import teardown
 

@@ -15,14 +15,14 @@ the changes of unknown effect (doubts). A finding is relevant if one of its sour
 """
 
 import os
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator
 from dataclasses import replace
 
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.fields import has_same_content, locate_first_edit
 from workflows.gitops.accounting.warnings import doubts_to_warnings
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes.model import ClusterKey, PoolChange
+from workflows.gitops.changes.model import ChangesByCluster
 from workflows.gitops.changes.new_gates import check_gate_comes_first
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices.caused import FindingsByRule, find_new_findings, fingerprint
@@ -45,8 +45,6 @@ from workflows.gitops.rules import (
 )
 from workflows.gitops.rules.rule_sets import CHANGE_RULES, check_build_errors
 from workflows.gitops.tree import Tree
-
-ChangesByCluster = Mapping[ClusterKey, Sequence[PoolChange]]
 
 
 def collect_findings(

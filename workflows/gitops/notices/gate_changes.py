@@ -13,7 +13,8 @@ from guards.shared.naming import permit_name
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.changes.enforced import clusters_with_gate, locate_pool, read_list_parameter, read_run_parameters
-from workflows.gitops.changes.model import ANY_CLUSTER, ClusterKey
+from workflows.gitops.changes.model import ANY_CLUSTER
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import NO_PLACE, Severity, VerifyFinding, make_notice
 from workflows.gitops.objects import Object
 from workflows.gitops.rules.gate import bound_permit_name, explain_inactive_binding

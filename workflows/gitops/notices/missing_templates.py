@@ -21,10 +21,9 @@ from guards.kube.access import CLUSTER
 from guards.shared.preconditions import is_waived, waiver_instructions
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.changes.enforced import read_list_parameter
-from workflows.gitops.changes.model import ClusterKey
-from workflows.gitops.changes.replacements import cluster_key_of
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import TemplateReference, list_references
 from workflows.gitops.findings import Severity, VerifyFinding, make_error
 from workflows.gitops.inputs import may_have_unread_manifests

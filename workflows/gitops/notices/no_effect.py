@@ -18,9 +18,10 @@ from guards.core.wording.phrases import join_truncated
 from guards.judge.successor import SERVER_KEYS
 from guards.kube.access import BOOTSTRAP_GROUP, SIDERO_GROUP
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.changes.model import ClusterKey, PoolChange
-from workflows.gitops.changes.replacements import cluster_key_of, find_renamed_templates
+from workflows.gitops.changes.model import PoolChange
+from workflows.gitops.changes.replacements import find_renamed_templates
 from workflows.gitops.clusters.comparison import pair_with_base_objects
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import (
     TEMPLATE_SPEC_PATH,
     TemplateReference,

@@ -11,9 +11,9 @@ from guards.parameters import Scope
 from guards.shared.canary import pool_key
 from guards.shared.located import SourceLocation
 from workflows.gitops.changes.enforced import locate_pool
-from workflows.gitops.changes.model import ClusterKey, PoolChange, PoolReduction
-from workflows.gitops.changes.replacements import cluster_key_of
+from workflows.gitops.changes.model import ChangesByCluster, PoolChange, PoolReduction
 from workflows.gitops.changes.standalone_machines import MACHINE_KIND, MIN_ETCD_MEMBERS, lost_etcd_member_notices
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.findings import NO_PLACE, Severity, VerifyFinding, make_notice
 from workflows.gitops.notices import protection
 from workflows.gitops.notices.deleted_pools import deleted_pool_notices, emptied_pool_notices
@@ -22,7 +22,6 @@ from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree
 from workflows.holding.evidence import GateGap
 
-ChangesByCluster = dict[ClusterKey, list[PoolChange]]
 PoolNamesByCluster = dict[ClusterKey, tuple[str, ...]]
 
 

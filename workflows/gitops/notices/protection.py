@@ -36,7 +36,8 @@ from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.naming import permit_name
-from workflows.gitops.changes.model import ClusterKey, PoolReduction
+from workflows.gitops.changes.model import PoolReduction
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import Severity, VerifyFinding, make_notice
 from workflows.gitops.notices.deleted_pools import advice_to_keep_pool
 from workflows.gitops.objects import may_be_same_namespace

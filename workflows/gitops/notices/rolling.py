@@ -12,8 +12,9 @@ from guards.kube.access import CLUSTER
 from guards.shared.versions import scan_version
 from workflows.gitops.changes.enforced import read_run_parameters
 from workflows.gitops.changes.focus import split_by_cluster
-from workflows.gitops.changes.model import ClusterKey, PoolChange
+from workflows.gitops.changes.model import PoolChange
 from workflows.gitops.clusters import references
+from workflows.gitops.clusters.pairs import ClusterKey
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.rules import (
     appliers,

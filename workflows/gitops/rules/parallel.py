@@ -16,7 +16,8 @@ from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import git_diff_command, pair_with_base_objects
 from workflows.gitops.clusters.exempt import is_exempt
-from workflows.gitops.clusters.references import TemplateReference, class_template_refs, declared_cluster_name
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
+from workflows.gitops.clusters.references import TemplateReference, class_template_refs
 from workflows.gitops.edits.effect import Effect
 from workflows.gitops.edits.values import FieldPath
 from workflows.gitops.findings import VerifyFinding, make_error
@@ -33,12 +34,6 @@ _SEPARATE_PATCHES_HINT = (
 _CONCURRENCY_ANNOTATION = "topology.cluster.x-k8s.io/upgrade-concurrency"
 
 
-class _ClusterKey(NamedTuple):
-    management_cluster: str
-    namespace: str
-    name: str
-
-
 class _RollingPool(NamedTuple):
     pool: Object
     edited_line: SourceLocation
@@ -46,11 +41,11 @@ class _RollingPool(NamedTuple):
 
 def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[VerifyFinding]:
     """Yield an error for each MachineDeployment that rolls out together with another, unless a gate orders them."""
-    pools_by_cluster: dict[_ClusterKey, list[_RollingPool]] = {}
-    topology_clusters: set[_ClusterKey] = set()
+    pools_by_cluster: dict[ClusterKey, list[_RollingPool]] = {}
+    topology_clusters: set[ClusterKey] = set()
 
     for change in pair_with_base_objects(tree, before):
-        applier, manifest = change.after
+        _, manifest = change.after
         defines_workers = manifest.is_kind(MACHINE_DEPLOYMENT) or manifest.is_kind(CLUSTER)
         if not defines_workers:
             continue
@@ -58,21 +53,16 @@ def check_parallel_rollouts(tree: Tree, before: Tree, since: str) -> Iterator[Ve
         if is_gated(tree, *change.after) and is_gated(before, *change.before):
             continue
 
+        cluster = cluster_key_of(tree, change.after)
         if manifest.is_kind(CLUSTER):
-            cluster = _cluster_key(applier, manifest)
             pools_by_cluster.setdefault(cluster, []).extend(_rolling_topology_pools(tree, before, change))
             if manifest.root.at("spec", "topology"):
                 topology_clusters.add(cluster)
         elif pool := _rolling_deployment(tree, change):
-            pools_by_cluster.setdefault(_cluster_key(applier, manifest), []).append(pool)
+            pools_by_cluster.setdefault(cluster, []).append(pool)
 
     for cluster, pools in pools_by_cluster.items():
         yield from _cluster_findings(pools, since, has_topology=cluster in topology_clusters)
-
-
-def _cluster_key(applier: Applier, manifest: Object) -> _ClusterKey:
-    name = manifest.name if manifest.is_kind(CLUSTER) else declared_cluster_name(manifest)
-    return _ClusterKey(applier.destination_cluster_id, manifest.namespace or applier.default_namespace, name)
 
 
 def _rolling_deployment(tree: Tree, change: ObjectChange) -> _RollingPool | None:

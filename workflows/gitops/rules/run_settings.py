@@ -23,7 +23,7 @@ from guards.storage import contradictions
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.exempt import find_run_parameters, is_exempt
-from workflows.gitops.clusters.pairs import find_cluster_name
+from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH, list_references, resolve_references
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.objects import Object, group_pairs, may_be_same_namespace
@@ -39,7 +39,7 @@ class _GatedPool(NamedTuple):
 
     applier: Applier
     manifest: Object
-    cluster: tuple[str, str, str]  # its destination, namespace and name
+    cluster: ClusterKey
     parameters: Parameters
 
     @property
@@ -53,17 +53,16 @@ def _find_gated_pools(tree: Tree, parameter: str) -> Iterator[_GatedPool]:
         has_topology = manifest.is_kind(CLUSTER) and manifest.root.at(*topology.TOPOLOGY_PATH)
         if not (manifest.is_pool or has_topology) or manifest.is_scaled_to_zero:
             continue
-        namespace = manifest.namespace or applier.default_namespace
-        name = find_cluster_name(tree, (applier, manifest))
-        values = find_run_parameters(tree, applier, namespace, name)
+        cluster = cluster_key_of(tree, (applier, manifest))
+        values = find_run_parameters(tree, applier, cluster.namespace, cluster.cluster_name)
         if not values.get(parameter) or (manifest.is_pool and is_exempt(tree, applier, manifest, manifest)):
             continue
         with suppress(BadInput):  # the export is then not what the config file says
             parameters = read_parameters(
-                {"clusterName": name} | {k: values[k] for k in _READ_PARAMETERS if k in values}
+                {"clusterName": cluster.cluster_name} | {k: values[k] for k in _READ_PARAMETERS if k in values}
             )
             if parameters.enforce:
-                yield _GatedPool(applier, manifest, (applier.destination_cluster_id, namespace, name), parameters)
+                yield _GatedPool(applier, manifest, cluster, parameters)
 
 
 def check_windows(tree: Tree) -> Iterator[VerifyFinding]:
