@@ -12,7 +12,6 @@ from ci.reference.commands import anchor, table
 from guards.shared.messages import rules
 from workflows.doctor.catalogue import CHECKS
 from workflows.gitops import findings
-from workflows.gitops.notices import protection
 
 HERE = Path(__file__).parent
 
@@ -25,7 +24,7 @@ class Entry:
 
 def registered_tags() -> set[str]:
     """Return the tags of runs, of `verify` and of `plan`."""
-    return {*rules.RULES, *findings.RULES, protection.RULE}
+    return {*rules.RULES, *findings.RULES}
 
 
 def rule_reference() -> str:

@@ -106,6 +106,7 @@ RULES = {
     "downgrade": "a control plane does not go down (compared with git; a warning for one minor version, and for etcd)",
     "missing-image": "every image reference is valid",
     "reference": "every referenced template, Cluster and control plane exists",
+    "missing-template": "a changed or rolling pool has its templates (compared with git)",
     "immutable": "a changed template has a new name, and immutable fields are unchanged (compared with git)",
     "parallel-deployments": "a commit deletes no pool; in watch mode it rolls one MachineDeployment at most",
     "teardown": "a commit removes no host in use, Namespace or CRD with machines, nor a cluster with its protection",

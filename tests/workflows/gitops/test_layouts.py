@@ -24,8 +24,8 @@ OF_ANY_LAYOUT = {
     "no-effect",
 }
 """These read the same objects as `talos-version`. tests/guards/judge covers them."""
-OF_A_REMOVAL = {"teardown"}
-"""A variant only changes lines. test_teardown.py covers this rule."""
+OF_A_REMOVAL = {"missing-template", "teardown"}
+"""A variant only changes lines. test_templates.py and test_teardown.py cover these rules."""
 OF_THE_CONFIG_FILE = {"cluster-name", "export", "gate", "no-window", "protect", "safeguard", "storage-setup"}
 """The layouts have none. 
 

@@ -16,6 +16,7 @@ from tests.workflows.gitops.accounting.rendered import parts
 from workflows import export
 from workflows.cli import app
 from workflows.gitops.edits.values import with_value
+from workflows.gitops.findings import RULES
 
 pytestmark = pytest.mark.thorough
 
@@ -143,7 +144,7 @@ def test_verify_fails_wherever_the_plan_or_a_check_of_the_export_does(seed: int)
     (plan_code, planned), (verify_code, verified) = plan(commits), verify()
     assert plan_code == (3 if errors(planned) else 0)
     assert verify_code == (3 if errors(verified) else 0)
-    assert errors(planned) <= errors(verified)
+    assert errors(planned) <= errors(verified) <= RULES.keys()
     assert (("safeguard", "warning") in planned) == (("safeguard", "warning") in verified)
     if run("export", "--check")[0] == 0:
         assert "export" not in dict(verified)

@@ -2,6 +2,7 @@
 clearly missing, otherwise reported as not checked.
 """
 
+import json
 from pathlib import Path
 
 import pytest
@@ -10,12 +11,14 @@ import yaml
 from tests.support.checks.config import METAL
 from tests.support.plan.removals import Manifests, compare
 from tests.support.verify import topology
-from tests.support.verify.trees import CLUSTER, flux, newer, written
+from tests.support.verify.trees import CLUSTER, committed, flux, newer, report, written
 from tests.workflows.gitops.changes.test_files import errors
 from workflows import template
 from workflows.plan.document import of_files
 from workflows.plan.summaries import format_headline
 from workflows.site import load
+from workflows.verify.form import ReportFormat
+from workflows.verify.render import render_report
 
 pytestmark = pytest.mark.thorough
 
@@ -49,6 +52,12 @@ def test_misspelt_template_reference_makes_the_plan_infeasible(
 ) -> None:
     found = of_files(compare(tmp_path, tree, after))
     assert (found.exit, [each.rule for each in found.insights]) == (3, ["missing-template"])
+
+
+def test_verify_reports_a_misspelt_template_reference_in_sarif(tmp_path: Path) -> None:
+    written(committed(written(tmp_path, INSIDE)), pointed("workers"))
+    (run,) = json.loads(render_report(report(tmp_path), ReportFormat.SARIF))["runs"]
+    assert [each["ruleId"] for each in run["results"] if each["level"] == "error"] == ["missing-template"]
 
 
 def test_missing_template_names_the_correction_before_the_waiver(tmp_path: Path) -> None:
