@@ -249,7 +249,7 @@ class Verdict:
     """
     causes: tuple[Finding, ...] = dataclasses.field(default=(), compare=False)
     """The findings for which the step fails. Empty if it does not."""
-    notes: tuple[str, ...] | None = dataclasses.field(default=None, compare=False)
+    notes: tuple[Finding, ...] | None = dataclasses.field(default=None, compare=False)
     """See `Result.notes`."""
 
     @classmethod
@@ -303,8 +303,8 @@ class Result:
     """
     label: str = dataclasses.field(default="", compare=False)
     """The kind of failure with which the status message begins, such as preflight's decision `refused`. Often empty."""
-    notes: tuple[str, ...] | None = dataclasses.field(default=None, compare=False)
-    """What the message of a success says besides that the step's machines are up to date. None for other messages."""
+    notes: tuple[Finding, ...] | None = dataclasses.field(default=None, compare=False)
+    """What the message of a success says besides that the step has finished. None for other messages."""
 
     @classmethod
     def failed(cls, code: Exit, *causes: Finding, label: str = "") -> Result:
@@ -328,7 +328,7 @@ class Result:
             return self
         if self.exit is Exit.DONE:
             opening, note = self.sentence.removesuffix("."), sentences.format_findings(more)
-            notes = None if self.notes is None else (*self.notes, note)
+            notes = None if self.notes is None else (*self.notes, *more)
             return replace(self, sentence=f"{opening}; {note}", notes=notes)
         causes = (*self.findings, *more)
         return replace(self, sentence=sentences.format_failure(causes, self.label), causes=causes)

@@ -24,8 +24,6 @@ from guards.core.notifications.active_run import current_notifications
 from guards.core.notifications.message import Message, had_nothing_to_do, result_message
 from guards.core.poll import Poll
 from guards.core.verdict import Result, Verdict
-from guards.core.wording.commands import submit_everything
-from guards.exits import Exit
 from guards.kube.api.endpoint import Endpoint
 from guards.kube.api.exchange import Limits, describe_failure_kind
 from guards.kube.api.proxies import is_supported_proxy
@@ -112,13 +110,7 @@ class Notifier:
             return
         if had_nothing_to_do(result, poll.run_state):
             return
-        if result.exit is Exit.DONE and result.notes is not None:
-            # The state of the last step's machines says little about the whole run, so keep only the notes.
-            result = replace(result, sentence="; ".join(result.notes))
-        message = result_message(poll.parameters, result, poll.now, poll.run_state, poll)
-        if result.exit is Exit.DONE and any(map(poll.leaves_to_a_person, poll.snapshot.pools)):
-            message = replace(message, commands=(str(submit_everything(poll)),))
-        self._deliver(poll, message)
+        self._deliver(poll, result_message(poll.parameters, result, poll.now, poll.run_state, poll))
 
     def _deliver(self, poll: Poll, message: Message) -> Poll:
         """Send one message unless it is already confirmed, and return the poll with the attempt recorded."""

@@ -84,10 +84,8 @@ def current_notifications(
 
 def _start_messages(poll: Poll, verdict: Verdict) -> Iterator[Message]:
     if text := _describe_start(poll):
-        for finding in verdict.findings:
-            if finding.rule == "credential":
-                text += f" Warning: {finding}"
-        yield build_message(poll.parameters, poll.now, NotificationEvent.STARTED, lead=text)
+        warnings = [finding for finding in verdict.findings if finding.rule == "credential"]
+        yield build_message(poll.parameters, poll.now, NotificationEvent.STARTED, *warnings, lead=text)
 
 
 def _describe_start(poll: Poll) -> str:

@@ -142,15 +142,7 @@ def result_message(
     every failure is urgent.
     """
     if result.exit is Exit.DONE:
-        lead = sentences.format_success([_describe_counts(run_state) if run_state else "", result.sentence])
-        message = build_message(parameters, now, NotificationEvent.FINISHED, lead=lead)
-        if parameters.kind is RunKind.REPLACE:
-            return replace(message, title=f"{message.cluster}: {parameters.replace_machine} has been replaced")
-        if parameters.kind is RunKind.REPAIR:
-            return replace(message, title=f"{message.cluster}: the repair run is done")
-        if parameters.kind is RunKind.RETRY and poll and any(map(poll.is_stopped, poll.snapshot.pools)):
-            return replace(message, title=f"{message.cluster}: the retry is done")
-        return message
+        return _success_message(parameters, result, now, run_state, poll)
 
     first_cause = result.findings[0].brief  # later steps may add findings
     key = f"{int(result.exit)} {printable(first_cause.text, _MAX_CAUSE_LENGTH_IN_KEY)}"
@@ -168,6 +160,24 @@ def result_message(
         message = replace(message, is_deliberate=True)
     message = replace(message, commands=())  # the only `commands` of a failure are those that pause the rollout
     return with_pause_commands(message, result.commands)
+
+
+def _success_message(
+    parameters: Parameters, result: Result, now: datetime, run_state: RunState | None, poll: Poll | None
+) -> Message:
+    # The state of the last step's machines says little about the whole run, so its notes take its place.
+    summary = result.sentence if result.notes is None else ""
+    lead = sentences.format_success([_describe_counts(run_state) if run_state else "", summary])
+    if lead and result.notes:
+        lead += "."
+    message = build_message(parameters, now, NotificationEvent.FINISHED, *(result.notes or ()), lead=lead)
+    if parameters.kind is RunKind.REPLACE:
+        return replace(message, title=f"{message.cluster}: {parameters.replace_machine} has been replaced")
+    if parameters.kind is RunKind.REPAIR:
+        return replace(message, title=f"{message.cluster}: the repair run is done")
+    if parameters.kind is RunKind.RETRY and poll and any(map(poll.is_stopped, poll.snapshot.pools)):
+        return replace(message, title=f"{message.cluster}: the retry is done")
+    return message
 
 
 def had_nothing_to_do(result: Result, run_state: RunState | None) -> bool:

@@ -22,6 +22,7 @@ from guards.core.rollout.rules.waiting import end_of_step_waits, replacements_to
 from guards.core.rollout.tracking.completion import ROLLOUT_COMPLETE, describe_unfinished, truncate_pool_list
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.updates import in_place_warnings
+from guards.core.verdict import Finding
 from guards.core.wording.phrases import format_count, join_machine_names, join_truncated
 from guards.parameters import Scope, required_condition_types
 from guards.shared.canary import pool_key
@@ -142,14 +143,12 @@ def no_workers_note(poll: Poll) -> list[str]:
     return ["no MachineDeployments"] if lacks_workers else []
 
 
-def describe_what_is_left(poll: Poll, scope: Scope) -> list[str]:
+def describe_what_is_left(poll: Poll, scope: Scope) -> Iterator[Finding]:
     """Say which pools keep outdated machines after a successful step."""
-    parts: list[str] = []
     if scope is Scope.WORKERS:
-        parts += describe_on_delete_pools(replace(poll.snapshot, pools=poll.pools))
+        yield from (Finding("", text) for text in describe_on_delete_pools(replace(poll.snapshot, pools=poll.pools)))
     if poll.scopes_with_pools[-1:] == (scope,):
-        parts += describe_pools_left(poll)
-    return parts
+        yield from describe_pools_left(poll)
 
 
 def describe_up_to_date(poll: Poll, scope: Scope) -> str:

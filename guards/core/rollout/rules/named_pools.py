@@ -75,14 +75,12 @@ def find_awaited_upgrade(poll: Poll) -> Finding | None:
     return None
 
 
-def describe_pools_left(poll: Poll) -> list[str]:
-    """Return the clause of a status message that names the pools which stay held, and the command for them."""
-    left = pools_left(poll)
-    if not left:
-        return []
-
-    names = join_truncated((_describe_left(poll, pool) for pool in left), most=_MAX_LISTED_POOLS)
-    return [f"still held: {names}; to roll out the rest: {commands.submit_everything(poll)}"]
+def describe_pools_left(poll: Poll) -> Iterator[Finding]:
+    """Yield the finding that names the pools which stay held, with the run for them."""
+    if left := pools_left(poll):
+        names = join_truncated((_describe_left(poll, pool) for pool in left), most=_MAX_LISTED_POOLS)
+        remedy = new_run_remedy(commands.submit_everything(poll), text="roll out the rest")
+        yield Finding("", f"still held: {names}", remedies=(remedy,))
 
 
 def pools_left(poll: Poll) -> list[Pool]:
