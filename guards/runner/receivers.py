@@ -33,7 +33,7 @@ from urllib.parse import urlsplit, urlunsplit
 from guards.core.notifications.message import Message, NotificationEvent
 from guards.parameters import Notify
 from guards.shared.messages import sentences
-from guards.shared.messages.remedies import Remedy, remedy_to_json
+from guards.shared.messages.remedies import remedy_to_json
 from guards.shared.messages.text import truncate_bytes
 from guards.shared.urls import split_login
 
@@ -227,27 +227,15 @@ def _format_text(
 
     advice = ""
     for introduction, remedy in sentences.with_connecting_words(message.advice):
-        lines = _format_remedy(introduction, remedy, escape, format_command)
+        lines = ""
+        for instruction, commands in sentences.as_instructions(introduction, remedy):
+            lines += f"\n{escape(instruction)}" + "".join(f"\n{format_command(command)}" for command in commands)
         if len((advice + lines).encode()) > limit - reserved_for_cause:
             break
         advice += lines
 
     bytes_for_cause = max(_ELLIPSIS_BYTES, limit - len(advice.encode()))
     return truncate_bytes(cause, bytes_for_cause) + advice
-
-
-def _format_remedy(
-    introduction: str, remedy: Remedy, escape: Callable[[str], str], format_command: Callable[[str], str]
-) -> str:
-    """Return the remedy's instructions and commands, each after a line break."""
-    lines = ""
-    for index, (text, commands) in enumerate(sentences.group_instructions(remedy)):
-        instruction = introduction + text if index == 0 else text
-        capitalized = instruction[0].upper() + instruction[1:]
-        punctuation = ":" if commands else "."
-        lines += f"\n{escape(capitalized)}{punctuation}"
-        lines += "".join(f"\n{format_command(command)}" for command in commands)
-    return lines
 
 
 def _signature_headers(key: str, body: Any, message: Message) -> dict[str, str]:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from guards.core.verdict import Finding, Level
+from guards.shared.messages.sentences import rule_tag
 from guards.shared.messages.text import printable
 from workflows.live.output.screen import LEVEL_MARKS, instructions
 from workflows.plan.grouping import group_by_way_out
@@ -83,7 +84,7 @@ def _notice_lines(notice: Finding) -> Iterator[str]:
     """Yield a notice as a list item, with its commands in a code block below it."""
     symbol, _style = LEVEL_MARKS[notice.level]
     mark = "" if notice.level is Level.INFO else f"{symbol} "
-    cause = f"{notice.cause} [{notice.rule}]" if notice.rule else notice.cause
+    cause = notice.cause + rule_tag(notice)
     text = ". ".join(sentence for sentence in (cause, notice.impact) if sentence)
     yield f"- {mark}{_escape(text)}"
     for instruction, commands in instructions(notice.remedies):

@@ -1,6 +1,7 @@
 """Render the same rollout in watch mode and with the gate, side by side on one time scale."""
 
 import math
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from textwrap import wrap
@@ -98,9 +99,20 @@ def _summary_lines(watch: ChartSide, enforce: ChartSide) -> Iterator[str]:
         if side.rehearsal.exit:
             yield ""
             text, *_advice = format_ending(side.rehearsal.result, f"{mode} the gate, the run failed")
-            yield from wrap(text, MAX_WIDTH, subsequent_indent="  ")
+            text = _in_terms_of_the_chart(text, side.rehearsal.frames[-1])
+            yield from wrap(text, MAX_WIDTH, subsequent_indent="  ", break_on_hyphens=False)
     yield ""
     yield f"Full log: {enforce.rehearsal.invocation.command(enforce.rehearsal.seed)} --log"
+
+
+def _in_terms_of_the_chart(text: str, frame: Frame) -> str:
+    """Call each new machine after the one that it replaces, because only those have a row."""
+    names = {
+        slot.latest_machine_name: f"the successor of {slot.original_machine_name}"
+        for slot in frame.slots
+        if slot.latest_machine_name != slot.original_machine_name
+    }
+    return re.sub(r"[\w-]+", lambda word: names.get(word[0], word[0]), text)
 
 
 def _format_row(label: str, cells: Sequence[str]) -> str:

@@ -6,15 +6,14 @@ The default view has one row per machine, followed by the run's result. The log 
 import sys
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
-from textwrap import wrap
+from textwrap import indent, wrap
 from threading import Event
 from typing import TYPE_CHECKING, NamedTuple
 
 from guards.core.history import Ended, FindingReported
 from guards.core.verdict import Finding, Result
 from guards.output.ending import format_ending
-from guards.shared.messages.layout import advice_lines, is_command_line
-from guards.shared.messages.remedies import sort_by_risk
+from guards.shared.messages.layout import is_command_line, step_lines
 from guards.shared.messages.sentences import format_with_rule
 from workflows.rehearse.rehearsal import READY, REMOVED, Frame, Line, Rehearsal, ServerSlot, peak_unavailable
 from workflows.terminal import program
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
 
 _OUTPUT_FORMATS = ("table", "json", "yaml", "name")
 _STEP_WIDTH = len("control-plane")
+_LOG_TEXT_INDENT = " " * len("+0:00:00  control-plane  ")
 
 MAX_WIDTH = 100  # columns
 _FRAME_SECONDS = 0.12
@@ -37,7 +37,7 @@ _ROUTINE_BACK_OFF = timedelta(minutes=1)
 _OVERLAP_RULE = "G3"  # tolerates a brief overlap of two control-plane replacements
 
 _READY_AT_WIDTH = len("shutting down")  # the column also shows a server's state, of which this is the longest
-_LOG_LINE_INDENT = len("  0:00  ")  # aligns the continuation of a log line with the text after its time
+_LOG_LINE_INDENT = " " * len("  0:00  ")  # aligns the continuation of a log line with the text after its time
 
 StyledLine = tuple[str, str]  # a line, and its style on a terminal
 _NO_STYLE = ""
@@ -81,9 +81,9 @@ def format_log(lines: list[Line]) -> str:
 
 
 def _log_text(line: Line) -> str:
-    """Return the text as the step prints it."""
+    """Return the text as the step prints it. The further lines of a failure are indented, as they have no time."""
     if isinstance(line.source, Result) and line.source.exit:
-        return "\n".join(format_ending(line.source))
+        return indent("\n".join(format_ending(line.source)), _LOG_TEXT_INDENT).lstrip()
     return line.text
 
 
@@ -252,8 +252,8 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield _BLANK_LINE
     for line, finding in _first_finding_per_rule(rehearsal):
         text = f"  {_format_hours_minutes(line.elapsed)}  {format_with_rule(finding)}"
-        yield from _wrap(text, "yellow", width, indent=_LOG_LINE_INDENT)
-        yield from _advice_lines(filter(None, advice_lines(sort_by_risk(finding.remedies))), width)
+        yield from _wrap(text, "yellow", width, indent=len(_LOG_LINE_INDENT))
+        yield from _advice_lines(step_lines(finding.remedies), width, _LOG_LINE_INDENT)
 
     outcome = f"exit code {rehearsal.exit} after {format_seconds(rehearsal.simulated_seconds)}"
     if rehearsal.exit == 0:
@@ -276,12 +276,12 @@ def _result_lines(rehearsal: Rehearsal, width: int) -> Iterator[StyledLine]:
     yield f"  Full log: {rehearsal.invocation.command(rehearsal.seed)} --log", "dim"
 
 
-def _advice_lines(lines: Iterable[str], width: int) -> Iterator[StyledLine]:
+def _advice_lines(lines: Iterable[str], width: int, margin: str = "") -> Iterator[StyledLine]:
     for line in lines:
         if is_command_line(line):
-            yield line, "cyan"
+            yield margin + line, "cyan"
         else:
-            yield from _wrap(line, _NO_STYLE, width, indent=len("  - ")) if line else [_BLANK_LINE]
+            yield from _wrap(margin + line, _NO_STYLE, width, indent=len(f"{margin}  - ")) if line else [_BLANK_LINE]
 
 
 def _first_finding_per_rule(rehearsal: Rehearsal) -> Iterator[tuple[Line, Finding]]:
@@ -310,7 +310,7 @@ def _describe_peaks(rehearsal: Rehearsal) -> str:
         if down <= 1:
             parts.append(f"{scope} {down}")
         elif was_overlap_allowed and scope == "control-plane":
-            parts.append(f"{scope} {down} for {format_seconds(seconds)} (brief overlap, allowed [G3])")
+            parts.append(f"{scope} {down} for {format_seconds(seconds)} (brief overlap, allowed)")
         else:
             parts.append(f"{scope} {down} for {format_seconds(seconds)}")
 

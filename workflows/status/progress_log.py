@@ -16,6 +16,7 @@ from guards.core.gate.replacements.checks import ROUTINE_WAIT_KEY
 from guards.core.verdict import Finding, Level
 from guards.shared.messages.cli_hints import MACHINES
 from guards.shared.messages.remedies import Risk
+from guards.shared.messages.sentences import rule_tag
 from guards.shared.messages.text import printable
 from workflows.live.diagnosis import ways_out
 from workflows.live.notices.runs import RUN_ENDING_KEY
@@ -208,9 +209,7 @@ def _is_expected(notice: Finding) -> bool:
 
 def _notice_entry(status: Status, notice: Finding) -> LogEntry:
     """Return the notice with the commands of its first remedy that loses nothing. `explain` has the others."""
-    text = printable(notice.cause, _MAX_ENTRY_LENGTH)
-    if notice.rule:
-        text += f" [{notice.rule}]"
+    text = printable(notice.cause, _MAX_ENTRY_LENGTH) + rule_tag(notice)
     if notice.level is not Level.INFO:
         text = f"{notice.level}: {text}"
 

@@ -49,11 +49,11 @@ def lay_out(
 
     `quoted` are finished lines that follow the headline, such as a hook's log. `avoid` says what not to do.
     """
-    lines = [printable(headline, _MAX_TEXT_CHARS), *quoted, *advice_lines(remedies, avoid)]
+    lines = [printable(headline, _MAX_TEXT_CHARS), *quoted, *_advice_lines(remedies, avoid)]
     return lines + _section("Details:", map(_bullet, details))
 
 
-def advice_lines(remedies: Sequence[Remedy], avoid: Iterable[str] = ()) -> Iterator[str]:
+def _advice_lines(remedies: Sequence[Remedy], avoid: Iterable[str] = ()) -> Iterator[str]:
     """Yield the sections with the remedies, whose headings say what they can lose."""
     reverts = list(takewhile(lambda remedy: remedy.finishes_a_revert, remedies))
     for remedy in reverts:
@@ -96,11 +96,14 @@ def lay_out_error(cause: str, remedies: Sequence[Remedy]) -> list[str]:
     Advice that has no command may be part of the cause, after `Next:`. It gets a line of its own too.
     """
     lines = cause.replace(". Next: ", "\nNext: ").replace("? Next: ", "?\nNext: ").split("\n")
+    return [*lines, *step_lines(remedies)]
+
+
+def step_lines(remedies: Sequence[Remedy]) -> Iterator[str]:
+    """Yield each instruction and each command on a line of its own, the safest remedy first, without headings."""
     for introduction, remedy in sentences.with_connecting_words([remedies]):
-        for step, (text, commands) in enumerate(sentences.group_instructions(remedy)):
-            words = introduction.capitalize() + text if step == 0 else text
-            lines += _instruction_lines("", words.rstrip(": "), commands)
-    return lines
+        for text, commands in sentences.as_instructions(introduction, remedy):
+            yield from _instruction_lines("", text, commands)
 
 
 def describe_causes(findings: Sequence[FindingLike]) -> tuple[str, list[str]]:

@@ -78,11 +78,11 @@ def format_findings(findings: Sequence[FindingLike], limit: int = UNLIMITED) -> 
     """Return the findings as one line, followed once by all their remedies."""
     if len(findings) == 1:
         finding = findings[0]
-        tag = rule_tag(finding)
+        tag = _rule_id(finding)
         cause = with_subject(finding, finding.text)
         return format_with_remedies(cause, finding.remedies, limit - len(tag)) + tag
 
-    causes = "; ".join(format_with_rule(finding) for finding in findings)
+    causes = "; ".join(map(_with_rule_id, findings))
     return _join_within_limit(causes, [finding.remedies for finding in findings], limit)
 
 
@@ -96,14 +96,14 @@ def format_failure(findings: Sequence[FindingLike], label: str = "", limit: int 
     limit -= len(prefix) + len(".")
     if not any(finding.remedies for finding in findings):
         return prefix + format_findings(findings, limit).removesuffix(".") + "."
-    if len(findings) == 1 or len("; ".join(map(format_with_rule, findings))) <= _MAX_CHARS_BEFORE_ADVICE:
+    if len(findings) == 1 or len("; ".join(map(_with_rule_id, findings))) <= _MAX_CHARS_BEFORE_ADVICE:
         return prefix + format_findings(findings, limit)
     return prefix + _format_with_details_last(findings, limit)
 
 
 def _format_with_details_last(findings: Sequence[FindingLike], limit: int) -> str:
     """Return `FIRST CAUSE; next: REMEDIES; details: OTHER CAUSES`."""
-    lead, *details = map(format_with_rule, findings)
+    lead, *details = map(_with_rule_id, findings)
     tail = "; details: " + "; ".join(details)
     # Long remedies must not crowd out the causes.
     reserved_for_details = min(_byte_length(tail), limit // 4)
@@ -200,7 +200,16 @@ def with_subject(finding: FindingLike, text: str) -> str:
 
 
 def rule_tag(finding: FindingLike) -> str:
+    """Return ` [RULE]`, unless the rule has only a number, such as G2. Only logs and status messages cite those."""
+    return "" if finding.rule[-1:].isdigit() else _rule_id(finding)
+
+
+def _rule_id(finding: FindingLike) -> str:
     return f" [{finding.rule}]" if finding.rule else ""
+
+
+def _with_rule_id(finding: FindingLike) -> str:
+    return with_subject(finding, finding.text) + _rule_id(finding)
 
 
 def _byte_length(text: str) -> int:
@@ -222,6 +231,13 @@ def group_instructions(remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
     for index, (text, steps) in enumerate(groupby(remedy.steps, key=lambda step: step.text)):
         instruction = f"then {text}" if index else text
         yield instruction, tuple(step.command for step in steps if step.command)
+
+
+def as_instructions(connecting_words: str, remedy: Remedy) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield each step of the remedy as a sentence, and its commands. The first begins with `connecting_words`."""
+    for position, (text, commands) in enumerate(group_instructions(remedy)):
+        sentence = (text if position else connecting_words + text).rstrip(".:, ")
+        yield sentence[:1].upper() + sentence[1:] + (":" if commands else "."), commands
 
 
 def with_connecting_words(remedies_per_finding: Sequence[Sequence[Remedy]]) -> Iterator[tuple[str, Remedy]]:

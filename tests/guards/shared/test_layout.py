@@ -18,7 +18,7 @@ def test_cause_comes_first_and_the_remedies_from_the_safest_to_the_riskiest() ->
         [DOWN, Finding("hold", "is held", "w-2")], "exit 3: ", pause_commands=("pause a", "pause b")
     )
     assert lines == [
-        "exit 3: workers: 2 are down [G2]",
+        "exit 3: workers: 2 are down",
         "",
         "What to do:",
         "  - Pause Cluster API, which keeps replacing machines:",

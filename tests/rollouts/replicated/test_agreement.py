@@ -27,6 +27,8 @@ OF_ONE_RUN = {"new-run", "scope", "suspended"}
 """The holds that end with the run that has them."""
 CAUSED_BY = {"cycle": "check"}
 """Without a run, a hold that a failing check may cause shows as that check, whose result is unknown."""
+IN_WORDS = {"G1": "deleting", "G2": "not Ready", "G5": "missing or unavailable"}
+"""How `explain` names the rules whose IDs it omits."""
 MOST_SAMPLES = 8
 
 Hold = tuple[str, str, str]
@@ -114,7 +116,7 @@ class Comparison:
         explained = terminal(world, with_runs=True).run(f"capi-rollout explain {CLUSTER}").text
         rules = set(re.findall(r" \[([\w-]+)\](?:;|\.?$)", run.message)) - OF_ONE_RUN - {"override"}
         self.compared["refusal"] += 1
-        if missing := [rule for rule in rules if f"[{rule}]" not in explained]:
+        if missing := [rule for rule in rules if IN_WORDS.get(rule, f"[{rule}]") not in explained]:
             self.faults.append(f"explain does not name {missing} of: {run.message}\n{explained}")
         if run.outcome == "refused" and rules - {"last-run"} and "tart a run:" in explained:
             self.faults.append(f"explain advises the run that was just refused: {run.message}\n{explained}")

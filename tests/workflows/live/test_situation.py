@@ -106,13 +106,13 @@ def test_cli_counts_two_starting_machines_as_a_budget_violation_in_a_rollout_but
     assert breached_after(0)
 
 
-def test_explain_command_cites_the_outage_rule_g4_when_the_workload_cluster_is_unreachable() -> None:
+def test_explain_command_names_the_outage_in_words_when_the_workload_cluster_is_unreachable() -> None:
     simulation = world("converged")
     faults.cut_workload_api(simulation)
     simulation.advance(90)
     paragraph, commands = explain_situation(reader(simulation).poll())
     assert paragraph.startswith("Cluster API cannot reach workload cluster homelab: Remote connection probe failed")
-    assert "[G4]" in paragraph
+    assert "[G4]" not in paragraph
     assert "quorum" not in paragraph
     assert commands == ("kubectl -n default describe clusters.cluster.x-k8s.io homelab",)
 

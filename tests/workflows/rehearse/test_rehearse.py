@@ -173,7 +173,6 @@ def test_rehearse_command_injects_the_fault_into_the_pool_that_the_user_selected
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "gpu", "--fault", "second-failure@workers")
     assert result.exit_code == 3
     assert "2 machines are not Ready (gpu-2, gpu-3), 1 allowed" in " ".join(result.stdout.split())
-    assert "[G2]" in result.stdout
 
 
 def test_help_of_the_rehearse_command_lists_every_fault_that_can_be_injected(run: Run) -> None:
@@ -231,7 +230,8 @@ def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_wat
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0
     assert "control plane 3 of 3 1 of 3" in " ".join(result.stdout.split())
-    assert "[G" in result.stdout.partition("Without the gate, the run failed: ")[2]
+    cause = " ".join(result.stdout.partition("Without the gate, the run failed: ")[2].partition("\n\n")[0].split())
+    assert cause.endswith("are not Ready (the successor of homelab-cp-1, the successor of homelab-cp-2), 1 allowed")
     assert "With the gate, the run failed" not in result.stdout
     assert max(map(len, result.stdout.splitlines())) <= 100
 

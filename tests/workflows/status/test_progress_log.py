@@ -131,7 +131,7 @@ def test_ending_has_the_brake_first_each_further_cause_on_a_line_and_no_risky_co
     causes = Finding("G2", "2 are down; 1 allowed", "workers", remedies=remedies), Finding("", "\x1b[2Jw-2 is off")
     result = Result(Exit.REFUSED, "", commands=("kubectl annotate",), causes=causes)
     assert format_ending(result, explain_command="capi-rollout explain") == [
-        "exit 3: workers: 2 are down [G2]",
+        "exit 3: workers: 2 are down",
         "",
         "What to do:",
         "  - Pause Cluster API, which keeps replacing machines:",

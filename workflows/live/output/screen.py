@@ -16,7 +16,7 @@ from guards.shared.argo.step_names import WAIT_STEP
 from guards.shared.durations import format_duration
 from guards.shared.messages.layout import is_command_line, lay_out, leave_risks_to_explain
 from guards.shared.messages.remedies import Remedy
-from guards.shared.messages.sentences import group_instructions, with_connecting_words
+from guards.shared.messages.sentences import as_instructions, rule_tag, with_connecting_words
 from guards.shared.messages.text import printable
 from workflows.live.diagnosis import ways_out
 from workflows.live.output.document import MachineStatus, RunStatus, Status
@@ -228,9 +228,7 @@ def render_finding(finding: Finding, now: datetime | None, width: int) -> Iterat
     cause = printable(finding.cause, _MAX_MESSAGE_CHARS)
     if finding.since and now:
         cause += f" (for {format_rough_duration(now - finding.since)})"
-    if finding.rule:
-        cause += f" [{finding.rule}]"
-    yield from _styled(wrap_text(f"{mark} {cause}", width), style)
+    yield from _styled(wrap_text(f"{mark} {cause}{rule_tag(finding)}", width), style)
     yield from _styled(wrap_text(f"  {finding.impact}", width))
     for text, commands in instructions(finding.remedies):
         yield from _styled(wrap_text(f"  {printable(text, _MAX_MESSAGE_CHARS)}", width))
@@ -240,6 +238,4 @@ def render_finding(finding: Finding, now: datetime | None, width: int) -> Iterat
 def instructions(remedies: Sequence[Remedy]) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield each step of the remedies as a sentence and its commands. A risky remedy opens with a warning."""
     for connecting_words, remedy in with_connecting_words([remedies]):
-        for position, (text, commands) in enumerate(group_instructions(remedy)):
-            sentence = (text if position else connecting_words + text).rstrip(".:, ")
-            yield sentence[:1].upper() + sentence[1:] + (":" if commands else "."), commands
+        yield from as_instructions(connecting_words, remedy)

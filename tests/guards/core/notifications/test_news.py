@@ -13,6 +13,7 @@ from guards.core.notifications.message import Message, NotificationEvent, result
 from guards.core.verdict import Finding, Result, Verdict
 from guards.exits import Exit
 from guards.parameters import Scope
+from guards.shared.messages.remedies import safe_remedy
 from tests.support.core.builders import NOON, after, deleting, down, old, snapshot
 from tests.support.core.notifications import ASKED, REBOOT, at, told
 from tests.support.messages import says
@@ -109,7 +110,7 @@ def test_different_results_of_the_same_run_get_different_notification_ids() -> N
 def test_stall_notification_includes_the_findings_that_block_remediation() -> None:
     verdict = Verdict(None, "waiting", (Finding("R-hold", "held"), Finding("G6", "a stranger")))
     (message,) = current_notifications(at(after(1900)), verdict, Scope.WORKERS, ())
-    assert message.cause.endswith("Held [R-hold]\nA stranger [G6]")
+    assert message.cause.endswith("Held [R-hold]\nA stranger")
 
 
 def test_final_notifications_that_differ_only_at_the_end_of_a_long_message_get_the_same_id() -> None:
@@ -151,3 +152,14 @@ def test_last_notification_counts_in_place_updates_apart() -> None:
     run_state = with_values(at(NOON).run_state, replaced_count=1, updated_in_place_count=3)
     message = result_message(ASKED, Result(Exit.DONE, ""), NOON, run_state=run_state)
     assert message.cause == "This run replaced 1 machine, and updated 3 machines in place."
+
+
+def test_advice_in_a_first_or_last_notification_is_a_remedy_and_no_part_of_the_cause() -> None:
+    finding = Finding("credential", "remediation is disabled", remedies=(safe_remedy("store it", "kubectl create"),))
+    poll = at(NOON, old("w-1"))
+    (first,) = current_notifications(poll, Verdict(None, "", (finding,)), Scope.WORKERS, ())
+    last = result_message(ASKED, Result(Exit.DONE, "all are up to date", notes=()).adding(finding), NOON)
+    for message in (first, last):
+        assert message.cause.startswith("Remediation is disabled [credential].")
+        assert "kubectl" not in message.cause
+        assert message.remedies == finding.remedies

@@ -40,9 +40,9 @@ def test_failure_of_every_scenario_can_be_read_at_a_glance(play, name: str) -> N
 
 @pytest.mark.thorough
 def test_rehearse_labels_a_brief_overlap_of_two_down_machines_as_allowed_but_not_a_long_one() -> None:
-    assert "control-plane 2 for 19 s (brief overlap, allowed [G3])" in render_summary(played("healthy"))
+    assert "control-plane 2 for 19 s (brief overlap, allowed)" in render_summary(played("healthy"))
     late = render_summary(played("too-late-nodes"))
-    assert "allowed [G3]" not in late.partition("exit code 3")[2]
+    assert "brief overlap" not in late.partition("exit code 3")[2]
 
 
 @pytest.mark.thorough

@@ -63,7 +63,7 @@ def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scen
 def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_definition(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected_exit_code, format_timeline(played)
-    assert f"[{fault.rule}]" in format_timeline(played) or not fault.rule
+    assert any(f"[{fault.rule}]" in line.text for line in played.lines) or not fault.rule
     assert_readable(played)
 
 

@@ -30,7 +30,7 @@ def test_a_dead_worker_stops_the_rollout_and_is_replaced_first(lab: Lab) -> None
         healthy, dead = (name for name in before if name != first)  # Cluster API would take the older one next
         execute("docker", "kill", dead)
         assert run.wait() == 3
-        assert "[G2]" in run.output
+        assert "machines are not Ready" in " ".join(run.output.split())
         lab.management("annotate", "machines", *before, f"{SLOW_WIPE}-")
         wait_for("its successor is available", lambda: sum(holds(m, "Available") for m in lab.machines().values()) == 5)
         threading.Event().wait(30)

@@ -208,8 +208,8 @@ def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finish
     put(lab.person, run("Failed", maxConcurrentUnavailable="3"))
     two_workers_down(lab)
     assert [pool["allowed"] for pool in lab.document("status")["pools"]] == [1, 2, 2]
-    assert "[G2]" not in lab.cli("explain").stdout + lab.cli("plan").stdout
-    assert "[G2]" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout
+    assert "machines are not Ready" not in lab.cli("explain").stdout + lab.cli("plan").stdout
+    assert "machines are not Ready" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout
 
 
 def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Path) -> None:

@@ -169,7 +169,7 @@ def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budg
         faults.not_ready(lab.person, name)
     lab.person.advance(20)
     text = lab.cli("explain").stdout
-    assert "[G2]" in text
+    assert "2 machines are not Ready" in text
     assert f"kubectl -n default describe machines.cluster.x-k8s.io {' '.join(down)}" in commands_in(text)
 
 

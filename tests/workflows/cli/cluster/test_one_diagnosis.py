@@ -34,7 +34,7 @@ def test_three_workers_down_are_one_cause_and_no_reason_to_revert(
 
     print(text := lab.cli("explain").stdout)
 
-    assert text.splitlines()[0] == f"workers: 3 machines are not Ready ({', '.join(WORKERS)}), 1 allowed [G2]"
+    assert text.splitlines()[0] == f"workers: 3 machines are not Ready ({', '.join(WORKERS)}), 1 allowed"
     assert (text.count("3 machines"), text.count("allowed"), text.count("budget")) == (1, 1, 0)
     assert ("failed:" not in text, f"Run {RUN} failed" in text) == (True, has_run_failed)
     assert set(Counter(commands_in(text)).values()) == {1}
