@@ -72,7 +72,7 @@ def test_output_of_submit_wait_ends_with_the_suggested_pause_commands_one_per_li
     said = "main: Error (exit code 3): 2 down [G2]. Brake: kubectl one; kubectl two (release with another)."
     api.course = [state("Failed", said, PREFLIGHT, node("report", "Failed", said))]
     sentence, _, _, _, one, two, *_ = on("submit", "--wait").stderr.splitlines()[2:]
-    assert (sentence, one, two) == ("exit 3: 2 down [G2]", "      kubectl one", "      kubectl two")
+    assert (sentence, one, two) == ("exit 3: 2 down", "      kubectl one", "      kubectl two")
 
 
 @pytest.mark.parametrize(("outputs", "code"), [({"exitCode": "0"}, 0), ({"exitCode": "64"}, 1), ({}, 1)])
