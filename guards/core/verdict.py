@@ -126,7 +126,7 @@ def with_status(cause: Finding, status: str) -> Finding:
     """Return the finding with what it means for its pool, such as "w-1 is held". A broken workload stays in front."""
     summary = ""
     if cause.rule == "workload":
-        summary = f"{cause.text}; {cause.subject}: {status}" if cause.subject else cause.text
+        summary = f"{cause.text}; {cause.subject}: {status}: waiting for the workloads" if cause.subject else cause.text
     return replace(cause, text=f"{status}: {cause.text}", summary=summary)
 
 

@@ -11,6 +11,7 @@ from dataclasses import replace
 from guards.core.model import Machine, Pool, Snapshot
 from guards.core.poll import Poll
 from guards.core.replacements import Replacement
+from guards.core.wording.phrases import MAX_NAMED_MACHINES, join_machine_names
 from guards.parameters import Parameters, Scope
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.cli_hints import CLUSTERS, MACHINE_DEPLOYMENTS, MACHINES, cli_hint, runs_namespace_flag
@@ -191,9 +192,10 @@ def describe_machines(poll: Poll, *machines: Machine) -> str:
     return kubectl(poll, f"describe {MACHINES} {' '.join(machine.name for machine in machines)}")
 
 
-def repair_remedy(poll: Poll, machine: Machine) -> Remedy:
-    """Return the advice to fix a failed machine by hand, which keeps its data. It does not start a repair run."""
-    return inspection_remedy(f"repair {machine.name}", describe_machines(poll, machine))
+def repair_remedy(poll: Poll, *machines: Machine) -> Remedy:
+    """Return the advice to fix failed machines by hand, which keeps their data. It does not start a repair run."""
+    command = describe_machines(poll, *machines[:MAX_NAMED_MACHINES])
+    return inspection_remedy(f"repair {join_machine_names(machines)}", command)
 
 
 def override_gate(poll: Poll, machine: Machine) -> str:

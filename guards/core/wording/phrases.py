@@ -5,6 +5,8 @@ from collections.abc import Collection, Iterable
 from guards.core.model import Machine
 from guards.shared.values import Ready
 
+MAX_NAMED_MACHINES = 8
+
 
 def join_truncated(texts: Iterable[str], most: int = 3) -> str:
     """Join the first `most` texts and count the rest, as in `a, b, c and 4 more`."""
@@ -19,8 +21,8 @@ def format_count(number: int, noun: str) -> str:
 
 
 def join_machine_names(machines: Iterable[Machine]) -> str:
-    """Return the machines' names as `a, b, c`, or "none". Machines beyond the first 8 are only counted."""
-    return join_truncated((machine.name for machine in machines), most=8) or "none"
+    """Return the machines' names as `a, b, c`, or "none". Those beyond `MAX_NAMED_MACHINES` are only counted."""
+    return join_truncated((machine.name for machine in machines), most=MAX_NAMED_MACHINES) or "none"
 
 
 def names_with_verb(machines: Collection[Machine]) -> str:

@@ -82,8 +82,6 @@ def data_keeping_remedies(poll: Poll, pool: Pool, machines: Sequence[Machine]) -
     The remedies suggest a new run with the parameters of `poll`. The fixes that only need that run share one remedy.
     """
     run = commands.submit_for_pool(poll, pool, acknowledge=True)
-    yield from (commands.repair_remedy(poll, machine) for machine in machines)
-
     fixes = []
     # A machine that still waits for its bootstrap data would not be helped by another host.
     hostless = [each for each in machines if not (each.node_name or each.has_host or each.awaits_bootstrap_data)]

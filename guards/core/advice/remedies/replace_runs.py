@@ -1,8 +1,8 @@
 """Advise `submit --replace` for one faulty machine, by simulating that run against the gate's own rules.
 
 The command gets `--data-exists-elsewhere` only if the run would not take the machine without that *word*. Before it
-come the steps that Cluster API needs, such as an annotation. If the machine's host may be lost, a second remedy retires
-the machine instead.
+come the steps that Cluster API needs, such as an annotation. If the machine's host may be lost, a second remedy scales
+its pool down first. Only the first remedy has the run's command.
 """
 
 from collections.abc import Collection, Iterator
@@ -56,8 +56,8 @@ def replace_remedies(poll: Poll, machine: Machine, cause: str = "", *, active: b
     remedy = next(filter(None, attempts), None)
     if remedy is None:
         return list(_remedies_for_refusals(poll, pool, machine))
-    remedies = (remedy, *_retirements(poll, pool, machine, active=active))
-    return [each for each in remedies if each.first[: -1 if active else None] or not _is_this_run(poll, each)]
+    is_needless = _is_this_run(poll, remedy) and all(step.stops_the_run for step in remedy.first)
+    return [*([] if is_needless else [remedy]), *_retirements(poll, pool, machine)]
 
 
 def _is_this_run(poll: Poll, remedy: Remedy) -> bool:
@@ -83,13 +83,14 @@ def _preparations(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Preparat
         yield from (replace(each, replica_delta=surplus) for each in (plain, marked))
 
 
-def _retirements(poll: Poll, pool: Pool, machine: Machine, *, active: bool) -> Iterator[Remedy]:
+def _retirements(poll: Poll, pool: Pool, machine: Machine) -> Iterator[Remedy]:
     """Yield the scale-down that takes this worker, if its host seems dead or another machine waits for one."""
     lost = [*machines_awaiting_host(poll, pool), *([machine] if machine.is_kubelet_unresponsive else [])]
     if lost and not holds_no_data(poll, machine) and may_shrink(poll, pool):
         preparation = Preparation(pool, marked=(machine,), replica_delta=-1)
-        if remedy := _advise(poll, machine, preparation, f"the host of {lost[0].name} is lost", active=active):
-            yield remedy
+        if remedy := _advise(poll, machine, preparation, f"the host of {lost[0].name} is lost", active=False):
+            text = f"remove {machine.name} with the command that `explain` shows for it"
+            yield Remedy(text, loss=remedy.loss, first=remedy.first)
 
 
 def _advise(poll: Poll, machine: Machine, preparation: Preparation, cause: str, *, active: bool) -> Remedy | None:

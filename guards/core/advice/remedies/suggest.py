@@ -52,11 +52,12 @@ from guards.core.replacements import Replacement
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import collect_remedies
 from guards.core.wording import commands
+from guards.core.wording.phrases import join_machine_names
 from guards.parameters import Scope
 from guards.shared.messages.remedies import Purpose, Remedy, inspection_remedy, sort_by_risk
 from guards.shared.runs import RunKind
 
-_MAX_ADVISED_MACHINES = 2  # how many get their own remedies, which keeps a message within Argo's limit
+_MAX_ADVISED = 2  # how many machines or pools get commands of their own, which keeps a message within Argo's limit
 
 
 def suggest_remedies(poll: Poll, *, active: bool = False) -> tuple[Remedy, ...]:
@@ -180,7 +181,7 @@ def _ordinary_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> 
 def _machine_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> Iterator[Remedy]:
     """Yield the remedies for the machines that are under maintenance, lack a host, are stuck or have failed."""
     unavailable = find_unavailable_machines(poll.snapshot)
-    for machine in machines_in_maintenance(unavailable)[:_MAX_ADVISED_MACHINES]:
+    for machine in machines_in_maintenance(unavailable)[:_MAX_ADVISED]:
         yield commands.end_maintenance_remedy(poll, machine)
     yield from host_remedies(poll)
     yield from collect_remedies((*find_stuck_deletions(poll), *faulty_member_findings(poll, active=active)))
@@ -194,9 +195,10 @@ def _machine_remedies(poll: Poll, assessment: _Assessment, *, active: bool) -> I
         next_run_poll = assessment.repair_poll
     else:
         next_run_poll = simulate_next_run(poll, scope=poll.parameters.scope, pools=poll.parameters.pools)
-    advised = assessment.failures[:_MAX_ADVISED_MACHINES]
-    for pool in {failure.pool.uid: failure.pool for failure in advised}.values():
-        machines = [failure.machine for failure in advised if failure.pool is pool]
+    if assessment.failures:
+        yield commands.repair_remedy(poll, *(failure.machine for failure in assessment.failures))
+    for pool in islice({failure.pool.uid: failure.pool for failure in assessment.failures}.values(), _MAX_ADVISED):
+        machines = [failure.machine for failure in assessment.failures if failure.pool is pool]
         yield from data_keeping_remedies(next_run_poll, pool, machines)
 
 
@@ -238,8 +240,13 @@ def _replacements(poll: Poll, assessment: _Assessment, *, active: bool) -> list[
     machines = [machine for machine in machines if machine.scope is Scope.CONTROL_PLANE] or machines
     machines.sort(key=lambda machine: not machine.has_delete_annotation)
 
-    per_machine = (_give_up(poll, repair_poll, machine, active=active) for machine in machines)
-    return [remedy for remedies in islice(filter(None, per_machine), _MAX_ADVISED_MACHINES) for remedy in remedies]
+    remaining = iter(machines)
+    per_machine = (_give_up(poll, repair_poll, machine, active=active) for machine in remaining)
+    remedies = [remedy for each in islice(filter(None, per_machine), _MAX_ADVISED) for remedy in each]
+    if (others := list(remaining)) and any(remedy.run for remedy in remedies):
+        text = f"replace {join_machine_names(others)} in the same way"
+        remedies.append(Remedy(f"{text}: one machine per run, and only if its data exists elsewhere"))
+    return remedies
 
 
 def _give_up(poll: Poll, repair_poll: Poll, machine: Machine, *, active: bool) -> list[Remedy]:

@@ -9,11 +9,12 @@ from guards.core.advice.remedies.suggest import suggest_remedies
 from guards.core.advice.reports.gate_summary import summarize_gate
 from guards.core.replacements import Cause
 from guards.core.verdict import Finding
+from guards.shared.admission import ScaleDownGatedPools
 from guards.shared.check_specs import encode_checks
 from guards.shared.messages.remedies import Risk
 from guards.shared.messages.sentences import format_findings, format_with_remedies
 from tests.support.core.builders import after
-from tests.support.gate.polls import OBSERVED, STATES, cases, make_poll, permit, record
+from tests.support.gate.polls import OBSERVED, STATES, cases, make_poll, permit, record, with_gate, with_machine
 from tests.support.rollouts.checked import CHECK
 
 ANNOTATE = "kubectl -n default annotate machines.cluster.x-k8s.io {} cluster.x-k8s.io/delete-machine{}"
@@ -177,3 +178,38 @@ def test_three_failed_machines_get_no_command_twice(pool, state):
     offers = [command for remedy in remedies for command in remedy.commands]
     assert offers
     assert len(set(offers)) == len(offers)
+
+
+def protected_with_a_dead_worker(workers, **facts):
+    poll = make_poll(w=workers, run_state={"last_copy_names": frozenset({"w-1"})}, **OBSERVED, **facts)
+    poll = with_machine(poll, "w-1", is_kubelet_unresponsive=True)
+    return with_gate(poll, replace(poll.snapshot.gate, held_pools=ScaleDownGatedPools(("w",))))
+
+
+@pytest.mark.parametrize("others", ["new new", "new+off new+off"])
+@pytest.mark.parametrize("active", [False, True])
+def test_worker_that_may_be_retired_gets_no_command_twice(others, active):
+    remedies = suggest_remedies(protected_with_a_dead_worker(f"new+off {others}"), active=active)
+    assert sum("--replace w-1" in remedy.command for remedy in remedies) == 1
+    (retirement,) = (remedy for remedy in remedies if remedy.text.startswith("remove w-1 with the command"))
+    assert retirement.commands == (ANNOTATE.format("w-1", "=true"),)
+    assert (retirement.first[-1].text, retirement.loss) == (
+        "set replicas of MachineDeployment w to 2 in git",
+        Risk.DATA,
+    )
+
+
+@pytest.mark.parametrize("others", ["new new", "new+off new+off"])
+def test_run_of_a_retirement_is_advised_after_its_scale_down(others):
+    poll = protected_with_a_dead_worker(f"new+off+marked {others}", w_pool={"replicas": 2})
+    (removal,) = (remedy for remedy in suggest_remedies(poll) if "--replace w-1" in remedy.command)
+    assert (removal.first, removal.text.endswith("remove w-1")) == ((), True)
+
+
+@pytest.mark.parametrize(("count", "others"), [(3, "w-3"), (5, "w-3, w-4, w-5")])
+def test_every_failed_worker_is_advised_on_and_the_remedies_do_not_multiply(count, others):
+    remedies = suggest_remedies(make_poll(w=" ".join(["new+broken"] * count), **OBSERVED))
+    repair, first, second, rest = remedies
+    assert repair.text == f"repair w-1, w-2, {others}"
+    assert (first.run.replaced_machine, second.run.replaced_machine) == ("w-1", "w-2")
+    assert (f"replace {others} in the same way" in rest.text, rest.loss) == (True, Risk.DATA)

@@ -36,6 +36,16 @@ def follow(lab: Lab, advice: str) -> Run:
     raise AssertionError(f"no run is offered: {advice}")
 
 
+def advice_for_a_lost_host(explanation: str) -> str:
+    """Return the text from that remedy on, with the `--replace` command in place of a reference to it."""
+
+    def command(reference: re.Match[str]) -> str:
+        return "\n" + re.search(rf"(?m)^.* --replace {reference[1]}( .*)?$", explanation)[0] + "\n"
+
+    advice = explanation[explanation.index("If the host of") :]
+    return re.sub(r"remove\s+(\S+)\s+with\s+the\s+command", command, advice)
+
+
 def outlast_the_founding(lab: Lab) -> None:
     """Wait until a new Machine can be told from one of a cluster that has just been restored."""
     conditions = (each for machine in lab.seen.machines for each in machine["status"]["conditions"])
@@ -77,8 +87,7 @@ def test_three_lost_hosts_are_scaled_away_under_strict(new_lab: NewLab, settings
     lab.finish(run, 3)
     assert lab.seen.grants == []
     for _ in lost:
-        explanation = lab.cli("explain")
-        lab.finish(follow(lab, explanation[explanation.index("If the host of") :]))
+        lab.finish(follow(lab, advice_for_a_lost_host(lab.cli("explain"))))
     assert sorted(each.machine for each in lab.seen.departures) == sorted(lost)
     assert {each.authority for each in lab.seen.departures} == {"permit"}
     assert lab.available(WEB, 0) == len(lab.machines(WEB)) == 2
