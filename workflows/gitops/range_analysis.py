@@ -212,8 +212,8 @@ def _findings_of_range(judgement: Judgement) -> Iterable[VerifyFinding]:
     """Return the findings that the range causes or needs. Those that differ only in their place count as one."""
     distinct: dict[tuple[str, str, str], VerifyFinding] = {}
     for finding in filter(None, (each.for_range for each in judgement.findings)):
-        # This rule reports the same text for each pool, and the text names them all.
-        subject = "" if finding.rule == "parallel-deployments" else finding.subject
+        # These rules report the same text for each pool, and the text names them all.
+        subject = "" if finding.rule in ("parallel-deployments", "storage-setup") else finding.subject
         distinct.setdefault((finding.rule, subject, finding.description), finding)
     return distinct.values()
 

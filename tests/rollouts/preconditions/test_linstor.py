@@ -221,13 +221,18 @@ def planned(lab: Live, entry=WIPED, **changes: str) -> list:
     ]
 
 
+def waits_before(*machines: str) -> list[str]:
+    """Return the impact of the one finding about a setting that holds these machines, if there are any."""
+    return [f"A run waits before {', '.join(machines)}."] if machines else []
+
+
 def test_evacuate_holds_each_worker_whose_machine_lacks_the_hook(api):
     set_policy(api.linstor, "Evacuate")
     lab = Live("w", workers={"w": 4})
     for name in ("w-1", "w-3"):
         lab.machine(name).annotations[PRE_TERMINATE] = ""
         lab.touch(lab.machine(name))
-    assert [insight.machine for insight in planned(lab)] == ["w-2", "w-4"]
+    assert [insight.impact for insight in planned(lab)] == waits_before("w-2", "w-4")
 
 
 def under_evacuate(api: LinstorApi, lab):
@@ -241,7 +246,7 @@ def under_evacuate(api: LinstorApi, lab):
 @pytest.mark.parametrize(("provider", "held"), [("talos", CP), ("talos-community", []), ("kubeadm", [])])
 def test_evacuate_holds_a_control_plane_whose_nodes_go_at_once(api, provider, held):
     lab = under_evacuate(api, Live("cp", "w", workers={"w": 4}, provider=provider))
-    assert [insight.machine for insight in planned(lab, controlPlaneProvider=provider)] == held
+    assert [insight.impact for insight in planned(lab, controlPlaneProvider=provider)] == waits_before(*held)
 
 
 @pytest.mark.parametrize(("waive", "is_held"), [("", True), ("storage-setup/linstor/control-plane", False)])
@@ -264,7 +269,7 @@ def test_setting_of_the_last_worker_is_named_before_the_first_goes(api):
 def test_kept_disks_under_sidero_hold_the_machines_with_pools(api):
     set_policy(api.linstor, "Retain")
     insights = planned(Live("cp", "w", workers={"w": 4}), KEPT)
-    assert [insight.machine for insight in insights if insight.machine] == WORKERS
+    assert [insight.impact for insight in insights if insight.machine] == waits_before(*WORKERS)
 
 
 def test_plan_shows_each_warning_once(api):

@@ -129,6 +129,16 @@ def test_both_commands_report_an_edit_alike(case: str) -> None:
 
 
 @pytest.mark.usefixtures("branch")
+def test_plan_names_kept_disks_once_for_all_pools() -> None:
+    EDITS["kept disks"].apply()
+    run("export")
+    findings = json.loads(run("plan", "--git", "main", "-o", "json")[1])["insights"]
+    (cause,) = (each["what"] for each in findings if each["rule"] == "storage-setup")
+    assert "lab-cp" in cause
+    assert "lab-gpu" in cause
+
+
+@pytest.mark.usefixtures("branch")
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=[pytest.mark.deep] * (seed >= 12)) for seed in range(100)])
 def test_verify_fails_wherever_the_plan_or_a_check_of_the_export_does(seed: int) -> None:
     chance = random.Random(seed)

@@ -118,9 +118,16 @@ def check_kept_disks(tree: Tree) -> Iterator[VerifyFinding]:
         likely_with_data = of_workers or [erasure for _, erasure in erasures]
         is_held = all(each and each.is_certain and each.erasure.disks is Disks.WIPED for each in likely_with_data)
         make_finding = make_error if is_held else make_warning
-        for pool, erasure in erasures:
-            for text in _describe_holds(pool.parameters, erasure.erasure) if erasure else ():
-                yield make_finding("storage-setup", pool.manifest, pool.manifest.place(), text)
+        manifests_by_cause = group_pairs(
+            (cause, pool.manifest)
+            for pool, erasure in erasures
+            if erasure
+            for cause in _describe_holds(pool.parameters, erasure.erasure)
+        )
+        for cause, manifests in manifests_by_cause.items():
+            names = ", ".join(dict.fromkeys(manifest.name for manifest in manifests))
+            text = f"a run holds the machines with data in {names}, because {cause}"
+            yield from (make_finding("storage-setup", manifest, manifest.place(), text) for manifest in manifests)
 
 
 def _describe_holds(parameters: Parameters, erasure: contradictions.DiskErasure) -> Iterator[str]:
@@ -129,7 +136,7 @@ def _describe_holds(parameters: Parameters, erasure: contradictions.DiskErasure)
         for each in contradictions.find_contradictions(entry, circumstances):
             if each.holds_machine and not is_waived(parameters.waive, "storage-setup", each.waiver_name):
                 advice = "; or ".join(remedy.text for remedy in each.remedies)
-                yield f"a run holds its machines that have data, because {each.text}; {advice}"
+                yield f"{each.text}; {advice}"
 
 
 def _find_erasures(tree: Tree, pool: _GatedPool) -> Iterator[_Erasure | None]:

@@ -82,13 +82,17 @@ def unaccounted_volume_notices(cluster: ManagementCluster, situation: Situation)
     """Yield the questions about volumes that the next run would ask. An active run reports its own."""
     install = safe_remedy("once rollout.yaml has your answer, apply it", "capi-rollout install")
     outcomes = list(_volume_outcomes(cluster, situation))
-    questions = [each for each in outcomes if each.rule == "unguarded-volume" and each.status is not Status.UNKNOWN]
+    questions = list(filter(is_volume_question, outcomes))
     for outcome in outcomes:
         if outcome.status is Status.UNKNOWN:
             yield Finding(outcome.rule, f"Whether every volume is accounted for is unknown: {outcome.message}")
         elif outcome in questions:
             last_steps = (install,) if outcome is questions[-1] else ()  # one `install` applies all answers
             yield unguarded_volume_notice(Level.WARNING, replace(outcome, remedies=(*outcome.remedies, *last_steps)))
+
+
+def is_volume_question(outcome: PreconditionOutcome) -> bool:
+    return outcome.rule == "unguarded-volume" and outcome.status is not Status.UNKNOWN
 
 
 def unguarded_volume_notice(level: Level, outcome: PreconditionOutcome) -> Finding:

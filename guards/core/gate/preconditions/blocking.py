@@ -7,21 +7,17 @@ every pool, but the broken machines only of A.
 A failure that only a new commit can fix ends the run. For any other failure, and for an unknown result, the run waits.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 
 from guards.core.gate.machines.removals import Loss, Removal
-from guards.core.gate.preconditions.findings import fix_remedies, outcome_to_finding
+from guards.core.gate.preconditions.findings import outcome_to_finding
 from guards.core.gate.preconditions.unmet import unmet_preconditions
 from guards.core.model import Pool
 from guards.core.outcomes import PreconditionOutcome, Status
 from guards.core.poll import Poll
 from guards.core.verdict import Finding, Wait
-from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.messages.rules import PRECONDITION_RULES
-from guards.shared.preconditions import (
-    waiver_instructions,
-)
 
 
 def precondition_holds(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Finding]:
@@ -39,7 +35,7 @@ def precondition_waits(poll: Poll, pool: Pool, removal: Removal) -> Iterator[Wai
     blocking = [outcome for outcome in unmet_preconditions(poll) if _blocks_removal(outcome, pool, removal)]
     for outcomes in _group_by_cause(blocking):
         outcome = outcomes[0]
-        finding = _finding_for_pool(outcome, pool) if len(outcomes) == 1 else _shared_finding(outcomes)
+        finding = _finding_for_pool(outcome, pool) if len(outcomes) == 1 else outcome_to_finding(*outcomes)
         has_failed = outcome.status is Status.FAILED
         yield Wait(
             outcome.rule,
@@ -90,14 +86,6 @@ def _group_by_cause(outcomes: Iterable[PreconditionOutcome]) -> list[list[Precon
         key = (outcome.rule, outcome.message) if outcome.status is Status.UNKNOWN else index
         groups.setdefault(key, []).append(outcome)
     return list(groups.values())
-
-
-def _shared_finding(outcomes: Sequence[PreconditionOutcome]) -> Finding:
-    """Return one finding for outcomes with the same cause, with a waiver that covers them all."""
-    first = outcomes[0]
-    names = dict.fromkeys(outcome.object_name for outcome in outcomes)
-    waiver = Remedy(waiver_instructions(first.rule, *names), loss=Risk.SAFEGUARDS)
-    return replace(outcome_to_finding(first), subject="", remedies=(*fix_remedies(first), waiver))
 
 
 def _finding_for_pool(outcome: PreconditionOutcome, pool: Pool) -> Finding:

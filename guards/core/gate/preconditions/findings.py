@@ -9,10 +9,12 @@ from guards.shared.preconditions import (
 )
 
 
-def outcome_to_finding(outcome: PreconditionOutcome) -> Finding:
-    """Return the finding for an unmet precondition."""
-    remedies = (*fix_remedies(outcome), waiver_remedy(outcome))
-    return Finding(outcome.rule, describe_outcome(outcome), outcome.pool_reference, remedies=remedies, key=outcome.key)
+def outcome_to_finding(outcome: PreconditionOutcome, *others: PreconditionOutcome) -> Finding:
+    """Return the finding for an unmet precondition. `others` have the same cause, and its waiver covers them too."""
+    is_in_one_pool = all(other.pool_reference == outcome.pool_reference for other in others)
+    subject = outcome.pool_reference if is_in_one_pool else ""
+    remedies = (*fix_remedies(outcome), waiver_remedy(outcome, *others))
+    return Finding(outcome.rule, describe_outcome(outcome), subject, remedies=remedies, key=outcome.key)
 
 
 def describe_outcome(outcome: PreconditionOutcome) -> str:
@@ -28,7 +30,8 @@ def fix_remedies(outcome: PreconditionOutcome) -> tuple[Remedy, ...]:
     return (safe_remedy("fix the cause"),)
 
 
-def waiver_remedy(outcome: PreconditionOutcome) -> Remedy:
+def waiver_remedy(outcome: PreconditionOutcome, *others: PreconditionOutcome) -> Remedy:
     """Return the remedy that waives this precondition in the config file."""
     loss = Risk.DATA if outcome.rule in PER_MACHINE_RULES else Risk.SAFEGUARDS
-    return Remedy(waiver_instructions(outcome.rule, outcome.object_name), loss=loss)
+    names = dict.fromkeys(each.object_name for each in (outcome, *others))
+    return Remedy(waiver_instructions(outcome.rule, *names), loss=loss)
