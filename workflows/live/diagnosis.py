@@ -31,36 +31,34 @@ from workflows.live.situation import Situation
 
 
 def diagnose(
-    situation: Situation,
-    missing_copies: Iterable[Finding] = (),
-    others: Iterable[Finding] = (),
-    *,
-    obstacles: Obstacles | None = None,
-    run_limits: Iterable[Finding] | None = None,
+    situation: Situation, missing_copies: Iterable[Finding] = (), others: Iterable[Finding] = ()
 ) -> tuple[Finding, ...]:
     """Return the cluster's findings, the worst first.
 
     The caller supplies those that take further requests. Only a lost quorum precedes `missing_copies` of some data.
-    `plan` previews a run of its own, and passes the `obstacles` and the `run_limits` of that.
     """
     situation = with_unfinished_replacement(situation)
-    limits = run_limit_notices(situation) if run_limits is None else run_limits
-    findings = [*missing_copies, *_ask_sources(situation, obstacles or find_obstacles(situation), limits), *others]
-    findings = [_with_usable_remedies(situation, finding) for finding in findings]
-    has_run = any(remedy.start for remedy in collect_remedies(findings))
-    start = _predict_start(situation) if has_run else Start.UNKNOWN
-    return sort_by_severity(heed_lost_quorum(situation.poll, findings_with_start(situation.poll, start, findings)))
+    causes = find_causes(situation, find_obstacles(situation), run_limit_notices(situation))
+    return worst_first(situation, with_usable_remedies(situation, (*missing_copies, *causes, *others)))
 
 
-def _ask_sources(situation: Situation, obstacles: Obstacles, run_limits: Iterable[Finding]) -> Iterator[Finding]:
-    """Findings of the same level keep this order, and `explain` leads with the first."""
+def worst_first(situation: Situation, findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return all that a command has found, in its final order. A lost quorum leads, and overrules other advice."""
+    return sort_by_severity(heed_lost_quorum(situation.poll, findings))
+
+
+def find_causes(situation: Situation, obstacles: Obstacles, run_limits: Iterable[Finding]) -> Iterator[Finding]:
+    """Ask every source. `plan` previews a run of its own, and passes the `obstacles` and the `run_limits` of that.
+
+    Findings of the same level keep this order, and `explain` leads with the first.
+    """
     yield from gate.gate_health_notices(situation)
     yield from machines.held_worker_notices(situation)
     yield from obstacles.violations
     yield from gate.abandoned_permit_notices(situation)
     yield from remarks.unreachable_cluster_notices(situation)
     yield from argo_suspension_notices(situation)
-    yield from machines.stuck_deletion_notices(situation)
+    yield from machines.deletion_notices(situation)
     yield from holds.deadlock_notices(situation)
     yield from machines.paused_pool_notices(situation)
     yield from obstacles.refusals
@@ -74,7 +72,7 @@ def _ask_sources(situation: Situation, obstacles: Obstacles, run_limits: Iterabl
     yield from machines.unhealthy_control_plane_notices(situation)
     yield from machines.blocked_pool_notices(situation)
     yield from runs.pending_pod_notices(situation)
-    yield from holds.gate_state_notices(situation)
+    yield from holds.gate_state_notices(situation, obstacles.refusals)
     yield from pending_work_notices(situation)
     yield from certificate_notices(situation)
     yield from run_limits
@@ -85,10 +83,15 @@ def _ask_sources(situation: Situation, obstacles: Obstacles, run_limits: Iterabl
     yield from remarks.run_log_notices(situation)
 
 
-def _with_usable_remedies(situation: Situation, finding: Finding) -> Finding:
-    """Return the finding without the advice to ask for this diagnosis, or to submit a run that has just failed."""
-    remedies = (remedy for remedy in finding.remedies if remedy.purpose is not Purpose.EXPLAIN)
-    return replace(finding, remedies=tuple(remedy for remedy in remedies if not has_just_failed(situation, remedy)))
+def with_usable_remedies(situation: Situation, findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Say how each advised run starts. Drop the advice to ask for this diagnosis, or to repeat what has just failed."""
+    usable = []
+    for finding in findings:
+        remedies = [remedy for remedy in finding.remedies if remedy.purpose is not Purpose.EXPLAIN]
+        remedies = [remedy for remedy in remedies if not has_just_failed(situation, remedy)]
+        usable.append(replace(finding, remedies=tuple(remedies)))
+    has_run = any(remedy.start for remedy in collect_remedies(usable))
+    return findings_with_start(situation.poll, _predict_start(situation) if has_run else Start.UNKNOWN, usable)
 
 
 def _predict_start(situation: Situation) -> Start:

@@ -120,13 +120,11 @@ def _poll_that_computes_waits(poll: Poll) -> Poll:
 
 
 def _reword_if_unknown(poll: Poll, wait: Wait) -> Wait | None:
-    """Reword a wait that exists only because the CLI lacks a result. Return None for any other wait.
+    """Return the wait as an open question if it exists only because the CLI lacks a result, or else None.
 
-    For example, the CLI has no results of health checks, so the rules make it wait for each one. The operator must
-    not conclude that the check is failing.
+    For example, only a run records how long a machine has been down. The operator must not conclude that the time is
+    being counted already.
     """
-    if wait.rule == "check":
-        return replace(wait, reason=f"whether {wait.awaited_description} passes is {_UNKNOWN_UNTIL_RUN}", remedies=())
     if wait.rule == "workload":
         return replace(wait, reason=f"whether {wait.awaited_description} work again is {_UNKNOWN_UNTIL_RUN}")
     if wait.rule == "downtime":

@@ -6,14 +6,12 @@ from dataclasses import replace
 from guards.core.verdict import Finding
 from workflows.live.diagnosis import ways_out
 
-_NEXT_RUN = "the next run"  # a cluster has only one, whatever flags a finding gives it
-
 
 def group_by_way_out(findings: Iterable[Finding]) -> list[list[Finding]]:
-    """Return the findings in groups that share no command. The last finding of a group has all its remedies."""
+    """Return the findings in groups that share no way out. The last finding of a group has all its remedies."""
     groups: list[list[Finding]] = []
     for finding in findings:
-        related = [group for group in groups if _commands_of(group) & _commands_of([finding])]
+        related = [group for group in groups if _share_a_way_out(group, finding)]
         if not related:
             groups.append([finding])
             continue
@@ -25,13 +23,11 @@ def group_by_way_out(findings: Iterable[Finding]) -> list[list[Finding]]:
     return [_with_remedies_last(group) for group in groups]
 
 
-def _commands_of(findings: Iterable[Finding]) -> set[str]:
-    commands: set[str] = set()
-    for finding in findings:
-        commands.update(finding.commands)
-        if any(remedy.only_starts_a_run for remedy in finding.remedies):
-            commands.add(_NEXT_RUN)
-    return commands
+def _share_a_way_out(group: list[Finding], finding: Finding) -> bool:
+    """Return whether they have fewer ways out together than apart. Advice without a command stays with its cause."""
+    if not any(remedy.run or remedy.commands for remedy in finding.remedies):
+        return False
+    return len(ways_out([*group, finding])) < len(ways_out(group)) + len(ways_out([finding]))
 
 
 def _with_remedies_last(group: list[Finding]) -> list[Finding]:

@@ -12,7 +12,8 @@ from guards.core.model import MachineHealthCheck
 from guards.core.poll import Poll
 from guards.core.verdict import Finding
 from guards.kube.access import LEASE
-from guards.shared.messages.remedies import safe_remedy
+from guards.shared.messages.advised_runs import AdvisedRun
+from guards.shared.messages.remedies import safe_remedy, suggest_rerun
 from guards.shared.naming import lease_name
 from guards.simulator import faults
 from guards.simulator.rehearsals.scenarios import WORKERS
@@ -218,3 +219,10 @@ def test_findings_with_a_common_command_stand_together_above_it() -> None:
         [("a", ()), ("c", ()), ("d", ("x", "y"))],
         [("b", ())],
     ]
+
+
+def test_findings_that_ask_for_the_next_run_with_different_flags_share_one_command() -> None:
+    runs = AdvisedRun("lab", scope="workers"), AdvisedRun("lab", acknowledge=True)
+    findings = [Finding("", "held", remedies=(suggest_rerun(run),)) for run in runs]
+    (group,) = group_by_way_out(findings)
+    assert [each.commands for each in group] == [(), (str(runs[0]),)]

@@ -32,6 +32,7 @@ from guards.core.rollout.rules.waiting import maintenance_waits
 from guards.core.rollout.tracking.attention import overdue_waits
 from guards.core.stops.pools import pools_held_by_stop
 from guards.core.verdict import Finding, Level, Wait
+from guards.core.wording.phrases import join_truncated
 from guards.shared.messages.remedies import inspection_remedy
 from guards.shared.messages.rules import look_up_rule
 from workflows.live.gate import Admission, admission_state, is_gate_active
@@ -44,46 +45,63 @@ from workflows.live.situation import Situation
 _RULES_WITH_OWN_NOTICE = ("deadlock", "override", "replacement", "suspended")
 
 
-def gate_state_notices(situation: Situation) -> Iterator[Finding]:
-    """Yield the notices that show which pools the gate blocks and why, and which machine is removed next."""
+def gate_state_notices(situation: Situation, refusals: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield which pools the gate blocks and why, and which machine is removed next.
+
+    What holds a pool may also refuse a run. It is then among the `refusals`, which have its remedies.
+    """
     # After a failed run, the `submit` commands in the remedies need `--acknowledge`.
     poll = with_acknowledge_flag(situation, situation.poll_with_run_scope)
     yield from override_notices(poll)
     if not is_gate_active(poll.snapshot):
         return
     yield from delayed_work_notices(situation)
-    pool_plans = plan(poll)
-    pool_plan_findings = [pool_status(pool_plan) for pool_plan in pool_plans]
-    other_findings = [finding for finding in report_gate_state(poll) if finding not in pool_plan_findings]
     if situation.active_run is None:
         yield from expired_permit_notices(poll)
-    for pool_plan, finding in zip(pool_plans, pool_plan_findings, strict=True):
-        yield from _pool_plan_notices(situation, poll, pool_plan, finding)
 
-    cluster_findings = _findings_to_show(situation, poll, other_findings)
-    cluster_findings += _unreported_preconditions(poll, pool_plans)
-    for finding in cluster_findings:
+    pool_plans = plan(poll)
+    refusing_rules = {refusal.rule for refusal in refusals}
+    plans_by_cause: dict[Finding, list[PoolGatePlan]] = {}
+    for pool_plan in pool_plans:
+        status = pool_status(pool_plan)
+        if status.rule not in refusing_rules and _is_shown(situation, poll, pool_plan, status.rule):
+            hold = None if pool_plan.allowed_removals else pool_plan.blocking_finding
+            plans_by_cause.setdefault(hold or status, []).append(pool_plan)
+    for pool_plan, *others in plans_by_cause.values():
+        notice = _pool_notice(situation, poll, pool_plan)
+        also_held = f"That also holds {join_truncated(other.pool.name for other in others)}." if others else ""
+        yield replace(notice, impact=f"{notice.impact} {also_held}".strip())
+
+    statuses = list(map(pool_status, pool_plans))
+    remaining = [finding for finding in report_gate_state(poll) if finding not in statuses]
+    for finding in (*_findings_to_show(situation, poll, remaining), *_unreported_preconditions(poll, pool_plans)):
         yield _finding_notice(situation, finding)
     yield from released_semaphore_notices(situation)
 
 
-def _pool_plan_notices(
-    situation: Situation, poll: Poll, pool_plan: PoolGatePlan, finding: Finding
-) -> Iterator[Finding]:
-    """Yield which machine of the pool goes next, or why the pool is held."""
-    if finding.rule == "suspended":  # it has its own notice
-        return
-    if finding.rule == "approval" and situation.active_run is None and pool_plan.pool in pools_held_by_stop(poll):
-        return  # no run asks for it
+def _is_shown(situation: Situation, poll: Poll, pool_plan: PoolGatePlan, rule: str) -> bool:
+    """Return whether the pool's status is true as it stands, and no other source explains it better."""
+    run, pool = situation.active_run, pool_plan.pool
+    if rule == "suspended":  # it has its own notice
+        return False
+    if rule == "approval" and run is None and pool in pools_held_by_stop(poll):
+        return False  # no run asks for it
+    if rule == "strategy":  # once no other pool is left to roll out, preflight refuses the run instead
+        return pool in poll.skipped_pools
+    if pool_plan.allowed_removals:
+        return run is not None and not run.is_stopping  # otherwise, no machine goes next
+    return admission_state(poll.snapshot, pool) is Admission.HELD
+
+
+def _pool_notice(situation: Situation, poll: Poll, pool_plan: PoolGatePlan) -> Finding:
+    """Return which machine of the pool goes next, or why the pool is held."""
+    finding = pool_status(pool_plan)
     if finding.rule == "scope" and pool_plan.pool in poll.unnamed_pools:  # a person has chosen that
-        yield replace(finding, remedies=())
-    elif finding.rule == "strategy":
-        yield from _strategy_notices(poll, pool_plan, finding)
-    elif pool_plan.allowed_removals:
-        if situation.active_run and not situation.active_run.is_stopping:  # otherwise, no machine goes next
-            yield _finding_notice(situation, finding)
-    elif admission_state(poll.snapshot, pool_plan.pool) is Admission.HELD:
-        yield _finding_notice(situation, finding)
+        return replace(finding, remedies=())
+    if finding.rule == "strategy":
+        impact = "A run rolls out the other pools, then fails."
+        return replace(finding, remedies=(*finding.remedies, EXEMPT_REMEDY), level=Level.WARNING, impact=impact)
+    return _finding_notice(situation, finding)
 
 
 def _findings_to_show(situation: Situation, poll: Poll, candidates: list[Finding]) -> list[Finding]:
@@ -118,16 +136,6 @@ def _finding_notice(situation: Situation, finding: Finding) -> Finding:
 
 def with_rule_level(finding: Finding) -> Finding:
     return replace(finding, level=Level.WARNING) if look_up_rule(finding.rule).is_warning else finding
-
-
-def _strategy_notices(poll: Poll, pool_plan: PoolGatePlan, finding: Finding) -> Iterator[Finding]:
-    """Warn that runs skip a pool because its rollout strategy is unsupported.
-
-    Once no other pool is left to roll out, `status` shows a preflight failure instead of this warning.
-    """
-    if pool_plan.pool in poll.skipped_pools:
-        impact = "A run rolls out the other pools, then fails."
-        yield replace(finding, remedies=(*finding.remedies, EXEMPT_REMEDY), level=Level.WARNING, impact=impact)
 
 
 def build_wait_warning(poll: Poll, finding: Finding) -> Finding | None:

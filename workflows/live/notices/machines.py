@@ -49,19 +49,15 @@ The Talos provider can take up to 30 s to find a new etcd member after its Node 
 """
 
 
-def find_blocked_deletions(situation: Situation) -> list[Finding]:
-    """Return the findings about Machine deletions that an operator can do something about."""
-    return [finding for finding in deletion_findings(situation.poll) if finding.remedies]
-
-
-def stuck_deletion_notices(situation: Situation) -> Iterator[Finding]:
-    """Warn about each Machine whose deletion is blocked, with the ways to unblock it."""
+def deletion_notices(situation: Situation) -> Iterator[Finding]:
+    """Yield what each slow deletion waits for. It is a warning if an operator can do something about it."""
     impact = "The rollout cannot continue until that is resolved."
     avoid = "Do not remove the Machine's own finalizer, or the pre-terminate hook that removes an etcd member."
-    for finding in find_blocked_deletions(situation):
+    for finding in deletion_findings(situation.poll):
         machine = situation.poll.snapshot.find_machine(finding.machine)
         since = machine.deleting_since if machine else None
-        yield replace(finding, level=Level.WARNING, impact=impact, avoid=(avoid,), since=since)
+        warning = replace(finding, level=Level.WARNING, impact=impact, avoid=(avoid,), since=since)
+        yield warning if finding.remedies else finding
 
 
 def held_worker_notices(situation: Situation) -> Iterator[Finding]:
@@ -114,7 +110,7 @@ def _has_failed(situation: Situation, machine: Machine) -> bool:
 def _machines_with_other_notices(situation: Situation) -> set[str]:
     """Return the names of the machines whose delay a more specific notice explains."""
     poll = situation.poll
-    names = {finding.machine for finding in find_blocked_deletions(situation)}
+    names = {finding.machine for finding in deletion_findings(poll) if finding.remedies}
     if poll.parameters.enforce:  # the rule `maintenance` reports them
         names.update(machine.name for machine in machines_in_maintenance(poll.machines))
 

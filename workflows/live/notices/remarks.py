@@ -2,10 +2,9 @@
 
 from collections.abc import Iterator
 
-from guards.core.advice.reports.gate_summary import report_gate_state
 from guards.core.gate.machines.outdated import is_outdated
 from guards.core.lease_state import find_unconfirmed_remediation
-from guards.core.rollout.messages.remarks import collect_info_findings
+from guards.core.rollout.messages.remarks import collect_remarks
 from guards.core.rollout.tracking.connectivity import is_cluster_unreachable
 from guards.core.rollout.tracking.lost_quorum import ENDPOINT_CAUSE, may_have_lost_endpoint
 from guards.core.verdict import Finding, Level
@@ -13,7 +12,6 @@ from guards.core.wording.commands import kubectl
 from guards.shared.messages.cli_hints import CLUSTERS
 from guards.shared.messages.remedies import inspection_remedy
 from workflows.live.notices.holds import with_rule_level
-from workflows.live.notices.machines import find_blocked_deletions
 from workflows.live.situation import Situation
 
 
@@ -25,12 +23,10 @@ def open_remediation_notices(situation: Situation) -> Iterator[Finding]:
 
 
 def run_log_notices(situation: Situation) -> Iterator[Finding]:
-    """Yield each warning or note that a run would log, except those that `status` already shows elsewhere."""
-    already_reported = {*report_gate_state(situation.poll), *find_blocked_deletions(situation)}
-    # A pause and an outage have sources of their own, and `newest-spec` belongs only in a run's log.
-    left_out = ("paused", "newest-spec", *(["G4"] if is_cluster_unreachable(situation.poll.snapshot) else []))
-    for finding in collect_info_findings(situation.poll):
-        if finding not in already_reported and finding.rule not in left_out:
+    """Yield the remarks that a run would log. An outage has a warning of its own while it lasts."""
+    is_unreachable = is_cluster_unreachable(situation.poll.snapshot)
+    for finding in collect_remarks(situation.poll):
+        if not (is_unreachable and finding.rule == "G4"):
             yield with_rule_level(finding)
 
 

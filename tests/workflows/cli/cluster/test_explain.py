@@ -142,7 +142,7 @@ def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforc
     assert f"[{rule}]" in text
     assert "goes next" not in text
     assert " approve " not in text
-    assert ("unknown until a run" in text) == (rule in ("check", "unknown"))
+    assert ("unknown until a run" in text, "not been evaluated yet" in text) == (rule == "unknown", rule == "check")
     for verb in ("status", "plan")[: 1 if rule == "unknown" else 2]:  # `plan` evaluates the preconditions
         assert [each["rule"] for each in lab.document(verb)["gate"]["pending"]] == [rule]
     opened = lab.cli("gate", "open", "--machine", lab.outdated(FIRST)[0], "--reason", "x", "--dry-run")

@@ -43,6 +43,26 @@ def test_three_workers_down_are_one_cause_and_no_reason_to_revert(
     assert "last copy" in text
 
 
+def test_a_cause_that_holds_several_pools_is_named_once(lab: Enforced) -> None:
+    apply(lab)
+    lab.commit(CP, FIRST, SECOND)
+
+    (finding,) = (each for each in lab.document("status")["insights"] if each["rule"] == "order")
+
+    assert finding["what"].endswith(f"{FIRST}-1 is held: the control plane goes first")
+    assert finding["impact"] == f"That also holds {SECOND}."
+
+
+def test_a_pause_that_refuses_a_run_is_not_repeated_for_the_pools_that_it_holds(lab: Enforced) -> None:
+    apply(lab)
+    lab.commit(FIRST, SECOND)
+    faults.pause(lab.person, "Machine", f"{FIRST}-1")
+
+    (finding,) = (each for each in lab.document("status")["insights"] if each["rule"] == "paused")
+
+    assert (finding["what"], finding["level"]) == (f"Machine {FIRST}-1 is paused", "warning")
+
+
 def disturb(lab: Enforced, rng: random.Random, folder: Path) -> None:
     """Commit, run and break things at random."""
     apply(lab, **rng.choice([{}, {"canary": '{"": {"soak": "2h"}}'}, {"maxConcurrentUnavailable": "2"}]))
