@@ -112,7 +112,7 @@ def test_upgrade_of_a_topology_counts_too() -> None:
 
 
 @pytest.mark.parametrize("is_exported", [True, False])
-def test_new_config_file_is_in_doubt_only_if_its_pools_are_not_exported(is_exported: bool) -> None:
+def test_new_config_file_is_rejected_only_if_its_pools_are_not_exported(is_exported: bool) -> None:
     config = (ROOT / "rollout.yaml").read_text()
     written(Path(), {"rollout.yaml": config})
     export("rollout.yaml", ".")
@@ -122,6 +122,8 @@ def test_new_config_file_is_in_doubt_only_if_its_pools_are_not_exported(is_expor
 
     Path("argo-cd").rename("overlay/management/argo-cd")
     written(Path(), {"rollout.yaml": config if is_exported else config.replace("v1.36.1", "v1.36.2")})
-    doubts = [name for names in analyze_git_range(".", "HEAD").unevaluated_by_cluster.values() for name in names]
-    assert ("rollout.yaml" in doubts) is not is_exported
+    analysis = analyze_git_range(".", "HEAD")
+    assert [each.level for each in analysis.notices if each.rule == "export"] == ([] if is_exported else [Level.ERROR])
+    doubts = [name for names in analysis.unevaluated_by_cluster.values() for name in names]
+    assert "rollout.yaml" not in doubts
     assert not [name for name in doubts if name.startswith("Component")]
