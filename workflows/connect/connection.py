@@ -28,6 +28,7 @@ from guards.kube.access import CLUSTER_WIDE, SECRET, Kind
 from guards.kube.api.client import Client
 from guards.kube.errors import Forbidden, KubeError, NotFound
 from guards.kube.ports import Object
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.workload_access import KUBECONFIGS_SECRET
 from workflows.connect import objects, proof
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, Account, describe_grant, required_accounts
@@ -156,7 +157,8 @@ class Connector:
             try:
                 client = stack.enter_context(self.workload_cluster.open_client(*access))
             except CommandError as error:
-                raise CommandError(error.exit, f"{error}. If the cluster is gone, add --store-only") from error
+                store_only_hint = safe_remedy("if the cluster is gone, add --store-only")
+                raise CommandError(error.exit, error.cause, *error.remedies, store_only_hint) from error
             self._undo(client)
 
     def _undo(self, client: Client | None) -> None:

@@ -22,6 +22,7 @@ from guards.kube.api.exchange import CERTIFICATE_FAILURE, describe_failure_kind
 from guards.kube.api.permissions import Reviewer
 from guards.kube.errors import NotFound, Unauthenticated, Unreachable
 from guards.kube.fields import get_str
+from guards.shared.messages.remedies import in_workload_cluster, safe_remedy
 from guards.shared.workload_access import HEARTBEAT_ACCESS, AccessRule
 from workflows.connect.accounts import ACCOUNT_NAMESPACE, READER_ACCOUNT, Account, describe_grant
 from workflows.connect.kubeconfigs import Credential
@@ -117,9 +118,9 @@ def _verify_reader(client: Client) -> None:
     try:
         require_read_only(client, READER_ACCOUNT)
     except UnusableCredential:
-        advice = "kubectl get clusterrolebindings -o wide, and remove the binding that adds rights"
-        message = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored. Next: {advice}"
-        raise CommandError(Exit.REFUSED, message) from None
+        find = safe_remedy("remove the binding that adds rights", "kubectl get clusterrolebindings -o wide")
+        cause = f"{READER_ACCOUNT} is not read-only. No kubeconfig was stored"
+        raise CommandError(Exit.REFUSED, cause, in_workload_cluster(find)) from None
 
 
 def review_account(client: Client, account: Account) -> list[str]:

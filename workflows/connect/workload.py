@@ -7,7 +7,7 @@ client is accepted only if one of the Nodes that it lists belongs to one of the 
 import base64
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -25,7 +25,7 @@ from guards.kube.fields import get_annotation, get_int, get_str
 from guards.kube.ports import Object
 from guards.shared.check_specs import admin_secret_name
 from guards.shared.messages.cli_hints import MACHINES
-from guards.shared.messages.remedies import command_remedy
+from guards.shared.messages.remedies import command_remedy, safe_remedy
 from guards.shared.naming import CLUSTER_LABEL
 from guards.storage.volumes import NODE
 from workflows.terminal.problem import CommandError
@@ -101,11 +101,15 @@ class WorkloadCluster:
             return False
         return not machines.isdisjoint(nodes)
 
+    def _no_access(self, error: KubeError) -> CommandError:
+        cause = f"no access to cluster {self}: {error.cause}"
+        return CommandError(error.exit, cause, safe_remedy(_ACCESS_HINT), *error.remedies)
+
     def _admin_kubeconfig(self) -> bytes:
         try:
             secret = self.management_client.get(SECRET, self.namespace, admin_secret_name(self.name))
         except (Forbidden, NotFound) as error:
-            raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
+            raise self._no_access(error) from error
         return base64.b64decode(get_str(secret, "data", "value"))
 
     def _require_matching_node(self, client: Client, machines: set[_Identity]) -> None:
@@ -114,13 +118,14 @@ class WorkloadCluster:
             try:
                 nodes = client.list(selection, CLUSTER_WIDE, ANY_LABELS, _node_identity)
             except KubeError as error:
-                raise CommandError(error.exit, f"no access to cluster {self}: {error}. Next: {_ACCESS_HINT}") from error
+                raise self._no_access(error) from error
             if not machines.isdisjoint(nodes):
                 return
         raise CommandError(
             Exit.REFUSED,
             f"{client.connection.server_url} is not cluster {self}: none of its Nodes belongs to one of that "
-            f"Cluster's Machines. Next: {_ACCESS_HINT} with access to {self.name}",
+            "Cluster's Machines",
+            safe_remedy(f"{_ACCESS_HINT} with access to {self.name}"),
         )
 
 
@@ -141,9 +146,13 @@ def _connection_from_flags(kubeconfig: str | None, context: str | None) -> Conne
     try:
         return connect(kubeconfig, context)
     except NotConfigured as error:
-        # The error names the flags for the management cluster.
-        message = str(error).replace("pass --", "pass --workload-").replace("--kubeconfig", "--workload-kubeconfig")
-        raise CommandError(Exit.USAGE, message) from error
+        remedies = (replace(remedy, text=_with_workload_flags(remedy.text)) for remedy in error.remedies)
+        raise CommandError(Exit.USAGE, _with_workload_flags(error.cause), *remedies) from error
+
+
+def _with_workload_flags(text: str) -> str:
+    """Return the text with the flags for the workload cluster in place of those for the management cluster."""
+    return text.replace("pass --", "pass --workload-").replace("--kubeconfig", "--workload-kubeconfig")
 
 
 def _machine_identity(machine: Object) -> _Identity | None:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, replace
 
 from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.layout import COMMAND_INDENT
 from workflows.doctor.catalogue import CHECKS, NOTHING_TO_CHECK, DoctorCheck, run_checks
 from workflows.doctor.checks import trigger
 from workflows.doctor.facts import DoctorFacts
@@ -68,7 +69,7 @@ def format_upgrade_steps(site: Site, upgrades: tuple[str, ...], last_step: str) 
     first_step = (
         "Finish or revert each cluster's pending changes, and wait for all Workflows to end: a restarted controller "
         "can continue a stalled rollout. Change no machines until the end. "
-        f"See: {cli_hint('plan', first_cluster.name, first_cluster.namespace)}"
+        f"See:\n{COMMAND_INDENT}{cli_hint('plan', first_cluster.name, first_cluster.namespace)}"
     )
     steps = [first_step, *upgrades, last_step]
 

@@ -11,6 +11,7 @@ import typer
 from guards.core.permits import DEFAULT_OVERRIDE_LIFETIME
 from guards.exits import Exit
 from guards.shared.durations import format_duration, parse_duration
+from guards.shared.messages.remedies import safe_remedy
 from workflows.live.reader import RUN_ONLY_PARAMETERS, create_reader
 from workflows.terminal.confirm import print_and_confirm
 from workflows.terminal.console import handle_command_errors
@@ -130,7 +131,8 @@ def skip(  # noqa: PLR0913 - a parameter is a flag
     from workflows.gate.skipping import SkipRequest
 
     if replacement is None and (since or not workloads):
-        raise CommandError(Exit.USAGE, "--replacement is missing. Next: copy the command from capi-rollout explain")
+        advice = safe_remedy("copy the whole command from the output of", "capi-rollout explain")
+        raise CommandError(Exit.USAGE, "--replacement is missing", advice)
     if workloads and hooks_of:
         message = "--workloads and --hooks-of exclude each other. Next: run the command once for each"
         raise CommandError(Exit.USAGE, message)

@@ -11,7 +11,7 @@ from guards.core.advice.diagnoses.back_off import max_retry_delay
 from guards.core.gate.machines.accounting import is_gated_at_delete
 from guards.core.model import Snapshot
 from guards.core.poll import Poll
-from guards.core.wording.commands import DOCTOR_COMMAND
+from guards.core.wording.commands import CHECK_INSTALLATION
 from guards.exits import Exit
 from guards.kube.access import CRON_WORKFLOW
 from guards.kube.errors import Conflict, KubeError, NotFound, NotServed
@@ -20,12 +20,13 @@ from guards.kube.permits import read_gate
 from guards.kube.policy_probe import probe_enforcement
 from guards.kube.ports import Clock, ManagementCluster
 from guards.shared.durations import format_duration
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.naming import BACKSTOP_NAME
 from workflows.gate.opening import OverridePlan
 from workflows.live.gate import MAX_PROBE_ATTEMPTS
 from workflows.terminal.problem import CommandError
 
-CLOSE_BY_HAND = "pass --for never, and close the gate yourself"
+_CLOSE_BY_HAND = safe_remedy("pass --for never, and close the gate yourself")
 
 
 def require_enforced_expiry(cluster: ManagementCluster, clock: Clock, snapshot: Snapshot) -> None:
@@ -35,12 +36,12 @@ def require_enforced_expiry(cluster: ManagementCluster, clock: Clock, snapshot: 
         try:
             policy = probe_enforcement(cluster, clock, gate)
         except Conflict as error:  # the RolloutPermit has changed since it was read
-            obstacle = f"{error}. Next: try again"
+            obstacle, advice = error.cause, [safe_remedy("try again")]
             continue
         if policy.inactive_reason or not policy.no_expiry_reason:  # the command warns of a gate that is not live
             return
-        obstacle = f"{policy.no_expiry_reason}. Next: {DOCTOR_COMMAND}, or {CLOSE_BY_HAND}"
-    raise CommandError(Exit.REFUSED, f"nothing was changed, because the override could not expire: {obstacle}")
+        obstacle, advice = policy.no_expiry_reason, [CHECK_INSTALLATION, _CLOSE_BY_HAND]
+    raise CommandError(Exit.REFUSED, f"nothing was changed, because the override could not expire: {obstacle}", *advice)
 
 
 def must_admit_deletes(override_plan: OverridePlan) -> bool:

@@ -151,7 +151,7 @@ def _preview_requests(
             except (CommandError, KubeError) as error:
                 cluster = f"cluster {request.cluster_namespace}/{request.cluster_name}"
                 print_message(f"Nothing was changed. To leave {cluster} to `capi-rollout connect`, pass --no-connect.")
-                raise CommandError(error.exit, str(error)) from error
+                raise CommandError(error.exit, error.cause, *error.remedies) from error
 
 
 def _reject_warnings(warnings: list[str]) -> None:

@@ -9,6 +9,8 @@ import typer
 
 from guards.core.wording.phrases import join_truncated
 from guards.exits import Exit
+from guards.shared.messages.layout import COMMAND_INDENT
+from guards.shared.messages.remedies import Step
 from workflows.terminal.console import (
     OutputFormat,
     colour_lines,
@@ -131,7 +133,9 @@ def install(  # noqa: PLR0913 - a parameter is a flag
             print_message(f"{_describe_unapplied(client, plan)} Next:")
 
     for number, step in enumerate(_next_steps(plan, site), 1):
-        print_message(f"  {number}. {step}")
+        print_message(f"  {number}. {step.text}")
+        if step.command:
+            print_message(COMMAND_INDENT + step.command)
 
 
 def _require_working_gates(plan: InstallPlan) -> None:
@@ -157,22 +161,23 @@ def _describe_unapplied(client: Client, plan: InstallPlan) -> str:
     return "The gate is installed already. Any change to the manifests takes effect once they are applied."
 
 
-def _next_steps(plan: InstallPlan, path: Path) -> Iterator[str]:
+def _next_steps(plan: InstallPlan, path: Path) -> Iterator[Step]:
     """Yield what the operator should do after `install`."""
     from workflows.init.pending import GUIDE
 
     site_flag = "" if path == DEFAULT_SITE_FILE else f" --site {shlex.quote(str(path))}"
     for cluster in plan.unconnected_clusters:
-        yield f"Connect the cluster: capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
+        connect = f"capi-rollout connect{site_flag} --cluster {cluster.namespace}/{cluster.name}"
+        yield Step("Connect the cluster:", connect)
     if plan.applies_manifests:
         first_cluster = plan.site.clusters[0]
         drill = f"capi-rollout drill{site_flag} --cluster {first_cluster.namespace}/{first_cluster.name}"
-        yield f"Try it in real pods, which replaces nothing: {drill}"
-    yield f"Commit the files in {path.parent.absolute()}, without a change to machines."
+        yield Step("Try it in real pods, which replaces nothing:", drill)
+    yield Step(f"Commit the files in {path.parent.absolute()}, without a change to machines.")
     if not plan.applies_manifests:
-        yield f"After the sync, check the installation: capi-rollout doctor{site_flag}"
+        yield Step("After the sync, check the installation:", f"capi-rollout doctor{site_flag}")
     if plan.may_have_pending_rollout:
-        yield f"Only then edit the pools of the pending rollout: {GUIDE}"
+        yield Step(f"Only then edit the pools of the pending rollout: {GUIDE}")
 
 
 def _run_doctor(client: Client, plan: InstallPlan) -> None:

@@ -15,6 +15,8 @@ from guards.kube.api.client import Client
 from guards.kube.errors import KubeError
 from guards.kube.ports import Object
 from guards.shared.durations import parse_duration
+from guards.shared.messages.layout import lay_out_error
+from guards.shared.messages.remedies import command_remedy, safe_remedy
 from workflows.doctor.checks import sync_period
 from workflows.doctor.checks.gate import check_namespace_label
 from workflows.doctor.checks.provider_gaps import find_control_plane_gap, find_provider_controllers
@@ -155,18 +157,18 @@ def _format_image_key(expected_image: Image) -> str:
 
 
 def find_gate_faults(facts: DoctorFacts) -> Iterator[str]:
-    """Yield each reason why the gate would not work for a cluster as the file says, with its remedy."""
+    """Yield the lines of each reason why the gate would not work for a cluster as the file says, with its remedy."""
     for cluster in facts.site.enforced:
         name = f"{cluster.namespace}/{cluster.name}"
         try:
             for row in check_namespace_label(facts, cluster):
-                yield f"{row.message}. Next: {row.next_command}"
+                yield from lay_out_error(row.message, [command_remedy(row.next_command)])
             gap = find_control_plane_gap(facts, cluster, applied=False)
         except KubeError as error:
             yield f"{name}: whether the gate can hold it is unknown: {error}"
         else:
             if gap and gap.contradicts_config:
-                yield f"{name}: {gap}. Next: {gap.fix_message}"
+                yield from lay_out_error(f"{name}: {gap}", [safe_remedy(gap.fix_message)])
 
 
 def _summarize_config(facts: DoctorFacts) -> Iterator[str]:

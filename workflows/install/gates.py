@@ -18,6 +18,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_list, get_str
 from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import safe_remedy
 from workflows.doctor.facts import DoctorFacts
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING
 from workflows.install import objects
@@ -95,9 +96,9 @@ def require_no_pending_changes(client: Client, site: Site, cluster: Cluster) -> 
     situation = create_reader(client, cluster_target(site, cluster)).poll()
     if pending_changes := describe_pending_changes(situation.poll.snapshot):
         cause = f"{cluster.namespace}/{cluster.name} is not at rest, and without the gate its machines could go at once"
-        advice = f"finish or revert the change; see {cli_hint('explain', cluster.name, cluster.namespace)}"
-        lines = "\n  ".join([f"{cause}:", *pending_changes])
-        raise CommandError(Exit.REFUSED, f"{lines}\nNext: {advice}")
+        explain = cli_hint("explain", cluster.name, cluster.namespace)
+        advice = safe_remedy("finish or revert the change. To see what holds it", explain)
+        raise CommandError(Exit.REFUSED, "\n  ".join([f"{cause}:", *pending_changes]), advice)
 
 
 def describe_pending_changes(snapshot: Snapshot) -> list[str]:

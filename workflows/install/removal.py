@@ -14,6 +14,7 @@ from guards.kube.access import CRON_WORKFLOW, LEASE, ROLLOUT_PERMIT, WORKFLOW, K
 from guards.kube.api.client import Client
 from guards.kube.errors import Conflict, Forbidden, NotFound, NotServed
 from guards.shared.messages.cli_hints import cli_hint
+from guards.shared.messages.remedies import safe_remedy
 from guards.shared.naming import BACKSTOP_NAME, attention_lease_name, drill_metadata, lease_name, permit_name
 from workflows.doctor.kinds import ALL_NAMESPACES, BINDING, CRD, POLICY
 from workflows.init import management
@@ -102,8 +103,8 @@ def _require_idle(client: Client, site: Site) -> None:
         selector = f"{run_label_selector(target.parameters)},{_ACTIVE_SELECTOR}"
         runs = objects.list_by_label(client, WORKFLOW, target.namespace, selector)
         if runs:
-            stop = cli_hint("stop", cluster.name, cluster.namespace)
-            raise CommandError(Exit.REFUSED, f"{name} has the active run {runs[0].name}. Next: wait for it, or {stop}")
+            advice = safe_remedy("wait for it, or stop it", cli_hint("stop", cluster.name, cluster.namespace))
+            raise CommandError(Exit.REFUSED, f"{name} has the active run {runs[0].name}", advice)
         if (cluster.namespace, cluster.name) in gated_clusters:
             gates.require_no_pending_changes(reader, site, cluster)
 

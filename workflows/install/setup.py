@@ -16,7 +16,7 @@ from guards.kube.api.client import Client
 from guards.kube.errors import NotFound
 from guards.kube.fields import get_label
 from guards.kube.ports import Object
-from guards.shared.messages.remedies import command_remedy
+from guards.shared.messages.remedies import command_remedy, multi_command_remedy, safe_remedy
 from guards.shared.naming import WORKFLOW_TEMPLATE
 from guards.shared.releases import ARGO_SECURITY_RELEASES, KUBERNETES
 from workflows.doctor import access as stored_access
@@ -40,10 +40,10 @@ from workflows.terminal.problem import CommandError
 _ARGO_MANIFEST_URL = (
     f"https://github.com/argoproj/argo-workflows/releases/download/{max(ARGO_SECURITY_RELEASES).tag}/install.yaml"
 )
-_NO_ARGO_MESSAGE = f"""\
-Argo Workflows is not installed. Nothing was changed. Next: install it, and repeat this command. For example:
-  kubectl create namespace argo
-  kubectl apply --server-side -n argo -f {_ARGO_MANIFEST_URL}"""
+_INSTALL_ARGO = multi_command_remedy(
+    "install it, and repeat this command. For example",
+    ["kubectl create namespace argo", f"kubectl apply --server-side -n argo -f {_ARGO_MANIFEST_URL}"],
+)
 _OLD_KUBERNETES_MESSAGE = (
     f"the gate needs {KUBERNETES.requirement} on the management cluster. Nothing was changed. "
     "Next: upgrade it; or, to do without the gate, set `enforce: false` in the config file (docs/watch-mode.md)"
@@ -74,7 +74,7 @@ def plan_install(
     """
     client.served_version(CLUSTER)  # raises if Cluster API is not installed
     if not management.has_argo(client):
-        raise CommandError(Exit.REFUSED, _NO_ARGO_MESSAGE)
+        raise CommandError(Exit.REFUSED, "Argo Workflows is not installed. Nothing was changed", _INSTALL_ARGO)
 
     controllers = management.list_deployments(client)
     if flags.config_path.exists():
@@ -197,8 +197,8 @@ def _check_existing_template(client: Client, site: Site, path: Path) -> list[str
         return [f"warning: {name} was not exported by capi-rollout, and will be replaced"]
     if not path.exists():
         cause = f"{name} is installed already, and a new {path} would drop its settings. Nothing was changed"
-        advice = "pass its config file with --site; if that is lost, run `capi-rollout init` and restore its keys"
-        raise CommandError(Exit.REFUSED, f"{cause}. Next: {advice}")
+        restore = safe_remedy("if that is lost, write a new one, and restore its keys", "capi-rollout init")
+        raise CommandError(Exit.REFUSED, cause, safe_remedy("pass its config file with --site"), restore)
     return []
 
 

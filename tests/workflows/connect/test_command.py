@@ -91,7 +91,7 @@ def test_kubeconfigs_of_a_cluster_that_is_gone_can_be_removed(world: World) -> N
     world.workload.close()
     code, error = world.refused("--undo")
     assert code == Exit.UNREACHABLE
-    assert error.endswith("If the cluster is gone, add --store-only")
+    assert error.endswith("\nOr if the cluster is gone, add --store-only")
     world.connect("--undo", "--store-only")
     assert keys(world) == {}
 

@@ -200,7 +200,7 @@ def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, in
     assert result.exit_code == 0, result.output
     before, _, after = result.stderr.partition("[1/")
     assert "default/homelab: runs lack access" in before
-    assert " connect --cluster default/homelab" in after
+    assert "Connect the cluster:\n      capi-rollout connect --cluster default/homelab\n" in after
     assert load("rollout.yaml").preconditions.local_volumes
     assert run("doctor").exit_code == Exit.REFUSED
 
