@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from guards.kube.access import ARGO_GROUP, CLUSTER
+from guards.shared.groups import group_pairs
 from workflows.gitops.appliers import discovery
 from workflows.gitops.appliers.argo_cds import find_setting_nodes
 from workflows.gitops.appliers.context import RenderContext
@@ -29,7 +30,7 @@ from workflows.gitops.kustomize import fallback
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.builder import KustomizeBuilder
 from workflows.gitops.kustomize.transforms import Identity, object_identity
-from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.objects import Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.tree import BUILD_OPTIONS_KEY, CLUSTERCTL_VARIABLE, Tree, is_component, may_have_unread_appliers
 from workflows.manifests.kustomize import FILE_NAMES

@@ -1,6 +1,5 @@
 """A Kubernetes object from the repository being verified, with the file and line of each value."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -18,6 +17,7 @@ from guards.kube.access import (
 )
 from guards.kube.capi.control_planes import registry
 from guards.kube.capi.control_planes.adapter import Adapter
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from guards.shared.releases import find_api
@@ -204,14 +204,6 @@ def adapters_of(kind: str) -> tuple[Adapter, ...]:
 def find_layout(kind: str, version: str) -> Adapter:
     """Return an adapter with the field paths of a supported control plane. Any other version gets the newest."""
     return (registry.adapters_for_version(kind, version) or registry.adapters_for_kind(kind))[0]
-
-
-def group_pairs[K, T](pairs: Iterable[tuple[K, T]]) -> dict[K, list[T]]:
-    """Group values by key, preserving their order."""
-    groups: dict[K, list[T]] = {}
-    for key, value in pairs:
-        groups.setdefault(key, []).append(value)
-    return groups
 
 
 _PROVIDER_KINDS = group_pairs(

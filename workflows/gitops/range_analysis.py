@@ -16,6 +16,7 @@ from guards.core.wording.phrases import format_count, join_truncated
 from guards.judge.findings import summarize_unchecked
 from guards.kube.access import CLUSTER
 from guards.shared.canary import pool_key
+from guards.shared.groups import group_pairs
 from guards.shared.messages.remedies import Remedy, Risk
 from guards.shared.messages.rules import RuleId
 from workflows.gitops.accounting.accounts import ChangeTracer
@@ -37,7 +38,7 @@ from workflows.gitops.notices.deleted_pools import emptied_pool_notices
 from workflows.gitops.notices.gate_changes import new_exemption_notices
 from workflows.gitops.notices.missing_templates import MissingTemplate
 from workflows.gitops.notices.objections import delayed_worker_notice
-from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.objects import Object
 from workflows.gitops.repository import settings
 from workflows.gitops.repository.git import CommitUnavailable
 from workflows.gitops.repository.settings import BadSettings

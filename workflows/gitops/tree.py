@@ -22,13 +22,14 @@ from itertools import chain
 from operator import attrgetter
 
 from guards.judge.findings import RuleFinding
+from guards.shared.groups import group_pairs
 from guards.shared.located import YamlNode
 from workflows.gitops.appliers.argo_cds import ArgoCdInstances
 from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.charts import Charts
 from workflows.gitops.edits.effect import EditConsequence, Effect, predict_consequences
 from workflows.gitops.edits.values import FieldPath
-from workflows.gitops.objects import Object, group_pairs, objects_in
+from workflows.gitops.objects import Object, objects_in
 from workflows.gitops.repository.config_files import ClusterEntry, find_cluster_entries
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import FilteredFiles

@@ -24,13 +24,14 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from functools import cached_property
 
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.accounting.fields import has_same_content
 from workflows.gitops.accounting.model import GitRange, Paths, TreeApplier
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.inputs import find_chart_inputs
 from workflows.gitops.kustomize.build import Build
-from workflows.gitops.objects import APPLIER_KINDS, Object, group_pairs, objects_in
+from workflows.gitops.objects import APPLIER_KINDS, Object, objects_in
 from workflows.gitops.repository.files import path_prefixes, paths_below
 from workflows.gitops.tree import Tree
 from workflows.manifests.kustomize import FILE_NAMES

@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Iterator
 
 from guards.core.wording.phrases import join_truncated
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation
 from workflows.gitops.accounting.model import Doubt
 from workflows.gitops.clusters.comparison import git_diff_command
 from workflows.gitops.findings import VerifyFinding, make_warning
-from workflows.gitops.objects import group_pairs
 from workflows.gitops.rules.pruned import has_machines
 
 

@@ -16,6 +16,7 @@ from functools import cached_property
 from pathlib import PurePath
 from typing import NamedTuple
 
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation, YamlNode
 from workflows.gitops.appliers.model import ExternalSource
 from workflows.gitops.appliers.places import RepoPaths, normalize_repo_url
@@ -23,7 +24,7 @@ from workflows.gitops.charts import Charts
 from workflows.gitops.findings import make_error
 from workflows.gitops.kustomize.build import Build
 from workflows.gitops.kustomize.builder import KustomizeBuilder
-from workflows.gitops.objects import ANY_NAMESPACE, FLUX_SOURCE_GROUP, Object, group_pairs
+from workflows.gitops.objects import ANY_NAMESPACE, FLUX_SOURCE_GROUP, Object
 from workflows.gitops.repository.documents import DocumentCache
 from workflows.gitops.repository.files import JSONNET_SUFFIX, path_prefixes
 

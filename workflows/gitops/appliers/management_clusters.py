@@ -17,8 +17,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, WORKFLOW_TEMPLATE_KIND
+from guards.shared.groups import group_pairs
 from workflows.gitops.appliers.model import Applier
-from workflows.gitops.objects import APPLIER_KINDS, Object, ObjectKey, group_pairs
+from workflows.gitops.objects import APPLIER_KINDS, Object, ObjectKey
 from workflows.manifests.argocd import ARGO_CD_CONFIG_MAP
 
 _SINGLETON_KINDS = {

@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from guards.kube.access import CLUSTER, CONTROL_PLANE_GROUP, MACHINE_DEPLOYMENT
 from guards.parameters import Scope
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation, YamlNode
 from guards.shared.naming import AUTOSCALER_PREFIX
 from workflows.gitops.appliers.model import Applier
@@ -29,7 +30,7 @@ from workflows.gitops.clusters import topology
 from workflows.gitops.clusters.comparison import pair_all_objects, pair_with_base_objects
 from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.edits.kubeadm_webhooks import needs_odd_replicas
-from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.objects import Object
 from workflows.gitops.rules import pruned
 from workflows.gitops.rules.teardown import find_teardowns
 from workflows.gitops.tree import Tree

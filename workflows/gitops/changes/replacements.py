@@ -16,13 +16,14 @@ from guards.judge.talos_version_sources import name_running_talos
 from guards.kube.access import CLUSTER
 from guards.kube.capi.rows import parse_skipped_checks
 from guards.parameters import Scope
+from guards.shared.groups import group_pairs
 from workflows.gitops.changes.model import PoolChange
 from workflows.gitops.clusters import comparison, topology
 from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import resolve_references
 from workflows.gitops.clusters.successor_reader import SuccessorReader
 from workflows.gitops.edits.effect import Effect, pool_version, short_field_name
-from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.objects import Object
 from workflows.gitops.rules import pools, rejected
 from workflows.gitops.rules.parallel import TopologyCluster, find_rolling_pools
 from workflows.gitops.tree import ObjectChange, Tree

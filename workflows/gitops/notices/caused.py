@@ -10,9 +10,9 @@ from copy import copy
 from dataclasses import replace
 from typing import NamedTuple
 
+from guards.shared.groups import group_pairs
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices import rolling
-from workflows.gitops.objects import group_pairs
 from workflows.gitops.rules import config_file, spelling
 from workflows.gitops.rules.rule_sets import FILE_RULES, Rule
 from workflows.gitops.tree import Tree

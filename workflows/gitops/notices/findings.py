@@ -18,6 +18,7 @@ import os
 from collections.abc import Hashable, Iterator
 from dataclasses import replace
 
+from guards.shared.groups import group_pairs
 from workflows.gitops.accounting.accounts import ChangeTracer
 from workflows.gitops.accounting.fields import has_same_content, locate_first_edit
 from workflows.gitops.accounting.warnings import doubts_to_warnings
@@ -31,7 +32,6 @@ from workflows.gitops.notices.no_effect import find_ineffective_edits
 from workflows.gitops.notices.relevance import classify_build_problems
 from workflows.gitops.notices.rolling import CandidateFinding, verify_rollouts
 from workflows.gitops.notices.unrelated import lower_unrelated_errors
-from workflows.gitops.objects import group_pairs
 from workflows.gitops.repository.config_files import CONFIG_FILE
 from workflows.gitops.rules import (
     appliers,

@@ -16,12 +16,13 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from functools import cached_property
 
+from guards.shared.groups import group_pairs
 from workflows.gitops.accounting.fields import walk_leaves
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.findings import Severity, VerifyFinding
 from workflows.gitops.notices import relevance
 from workflows.gitops.notices.rolling import CandidateFinding
-from workflows.gitops.objects import Object, group_pairs
+from workflows.gitops.objects import Object
 from workflows.gitops.rules.appliers import TOOL_NAME
 from workflows.gitops.rules.pruned import has_machines
 from workflows.gitops.tree import Tree, folders_above

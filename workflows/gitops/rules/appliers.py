@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from guards.core.wording.phrases import join_truncated
 from guards.kube.access import CLUSTER
+from guards.shared.groups import group_pairs
 from guards.shared.located import SourceLocation
 from guards.shared.messages.cli_hints import cli_hint
 from workflows.gitops.appliers.discovery import is_applier
@@ -17,7 +18,7 @@ from workflows.gitops.appliers.model import Applier, ExternalSource
 from workflows.gitops.clusters import topology
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
 from workflows.gitops.kustomize.transforms import NamespaceOverride
-from workflows.gitops.objects import Object, ObjectKey, group_pairs, objects_in
+from workflows.gitops.objects import Object, ObjectKey, objects_in
 from workflows.gitops.tree import AppliedObject, Tree, folders_above, is_component
 from workflows.terminal import shell
 

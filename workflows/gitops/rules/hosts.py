@@ -22,6 +22,7 @@ from typing import NamedTuple
 
 from guards.core.wording.phrases import format_count, join_truncated
 from guards.kube.access import CLUSTER
+from guards.shared.groups import group_pairs
 from guards.shared.labels import HOST_OPERATORS, meets_host_requirement
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PruneOutcome, predict_pruning
@@ -36,7 +37,7 @@ from workflows.gitops.clusters.references import (
 )
 from workflows.gitops.edits.values import has_placeholder
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
-from workflows.gitops.objects import MACHINE_KIND_BY_HOST, Object, group_pairs, may_be_same_namespace
+from workflows.gitops.objects import MACHINE_KIND_BY_HOST, Object, may_be_same_namespace
 from workflows.gitops.rules.pruned import PRUNING_UNKNOWN_CLAUSE, find_removed_objects, is_same_cluster
 from workflows.gitops.rules.teardown import RULE
 from workflows.gitops.tree import AppliedObject, Tree

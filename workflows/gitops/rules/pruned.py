@@ -11,11 +11,12 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 
 from guards.kube.access import CLUSTER, SIDERO_GROUP
+from guards.shared.groups import group_pairs
 from workflows.gitops.appliers.model import Applier
 from workflows.gitops.appliers.pruning import PRUNE_FIELDS, PruneOutcome, predict_pruning
 from workflows.gitops.clusters.comparison import git_diff_command
 from workflows.gitops.findings import Severity, VerifyFinding, make_warning
-from workflows.gitops.objects import Object, group_pairs, may_be_same_namespace
+from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import Tree, name_of
 
 _RULE_ID = "parallel-deployments"  # like a parallel rollout, pruning takes several machines down at once

@@ -16,6 +16,7 @@ from guards.kube.access import CLUSTER, MACHINE_DEPLOYMENT
 from guards.parameters import Parameters, Scope
 from guards.shared.canary import pool_key
 from guards.shared.durations import format_duration
+from guards.shared.groups import group_pairs
 from guards.shared.preconditions import is_waived
 from guards.shared.storage import Disks
 from guards.shared.windows import upcoming_occurrences
@@ -26,7 +27,7 @@ from workflows.gitops.clusters.exempt import find_run_parameters, is_exempt
 from workflows.gitops.clusters.pairs import ClusterKey, cluster_key_of
 from workflows.gitops.clusters.references import TEMPLATE_SPEC_PATH, list_references, resolve_references
 from workflows.gitops.findings import VerifyFinding, make_error, make_warning
-from workflows.gitops.objects import Object, group_pairs, may_be_same_namespace
+from workflows.gitops.objects import Object, may_be_same_namespace
 from workflows.gitops.tree import Tree
 
 _READ_PARAMETERS = ("enforce", "windows", "checks", "storage", "waive")
