@@ -46,6 +46,13 @@ def test_rehearse_labels_a_brief_overlap_of_two_down_machines_as_allowed_but_not
 
 
 @pytest.mark.thorough
+def test_advice_for_an_event_during_the_run_is_indented_below_that_event() -> None:
+    events = render_summary(played("all-in-place")).partition("✖")[0]
+    assert "[in-place]\n        Next: use the gate" in events
+    assert "What to do:" not in events
+
+
+@pytest.mark.thorough
 def test_table_is_redrawn_progressively_on_a_terminal() -> None:
     screen = StringIO()
     animate_summary(
