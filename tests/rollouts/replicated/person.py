@@ -41,7 +41,7 @@ REVERT = re.compile(r"[Rr]evert \w+ ([\w-]+) to (.+?) in git")
 TAKE_DOWN = re.compile(r"[Tt]ake (\S+) down")
 AFTER_A_FIX = re.compile(r"\s*(Then|[Rr]epair) ")
 """The beginning of a remedy whose run is only for the time after a repair."""
-OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]")
+OVER_BUDGET = re.compile(r"\[(G2|G5|budget-left)\]|(not Ready|missing or unavailable) .*\), \d+ allowed")
 TRANSIENT = re.compile(r"\[(approval|heartbeat)\]")
 """The waits that can end without a change of any machine, so that a log line about them may be outdated."""
 WARNINGS = re.compile(r"^What not to do:(\n .*)*", re.MULTILINE)
