@@ -243,7 +243,8 @@ def _replacements(poll: Poll, assessment: _Assessment, *, active: bool) -> list[
     remaining = iter(machines)
     per_machine = (_give_up(poll, repair_poll, machine, active=active) for machine in remaining)
     remedies = [remedy for each in islice(filter(None, per_machine), _MAX_ADVISED) for remedy in each]
-    if (others := list(remaining)) and any(remedy.run for remedy in remedies):
+    others = [machine for machine in remaining if not machine.maintenance_annotations]
+    if others and any(remedy.run for remedy in remedies):
         text = f"replace {join_machine_names(others)} in the same way"
         remedies.append(Remedy(f"{text}: one machine per run, and only if its data exists elsewhere"))
     return remedies

@@ -213,3 +213,10 @@ def test_every_failed_worker_is_advised_on_and_the_remedies_do_not_multiply(coun
     assert repair.text == f"repair w-1, w-2, {others}"
     assert (first.run.replaced_machine, second.run.replaced_machine) == ("w-1", "w-2")
     assert (f"replace {others} in the same way" in rest.text, rest.loss) == (True, Risk.DATA)
+
+
+@pytest.mark.parametrize(("count", "others"), [(3, []), (4, ["replace w-4"])])
+def test_worker_under_maintenance_is_not_among_the_further_ones_to_replace(count, others):
+    poll = with_machine(make_poll(w=" ".join(["new+broken"] * count), **OBSERVED), "w-3", skips_remediation=True)
+    texts = [remedy.text for remedy in suggest_remedies(poll)]
+    assert [text.partition(" in the same way")[0] for text in texts if "in the same way" in text] == others
