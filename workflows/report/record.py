@@ -9,6 +9,7 @@ from pydantic import Field
 
 from guards.core.history import MachineState
 from guards.core.verdict import Finding
+from guards.shared.messages.remedies import Remedy
 from workflows.live.base_document import Document
 from workflows.live.hook_log import HookLog
 from workflows.live.output.document import RunStatus
@@ -183,6 +184,8 @@ class Report(Document):
     """For a failed rollout, the latest run since, which has ended in its preflight. For that run, the rollout."""
     causes: tuple[Finding, ...] = Field(default=(), exclude=True)
     """The findings for which the run failed, with their remedies. In JSON they are part of `run.reason`."""
+    outdated_remedies: tuple[Remedy, ...] = Field(default=(), exclude=True)
+    """The last resorts among those remedies that could hit the wrong machine or disk by now."""
     label: str = Field(default="", exclude=True)
     """The kind of failure, such as `refused`. Often empty."""
     hook_log: HookLog | None = Field(default=None, exclude=True)

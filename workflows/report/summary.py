@@ -118,13 +118,15 @@ def hook_log_lines(report: Report) -> list[str]:
 def list_advice(report: Report, *, everything: bool) -> Iterator[Advice]:
     """Yield what the run advised when it failed, and how to see the report of a related run.
 
-    Remedies that can lose something are left to `explain`, which checks that they still apply.
+    Remedies that can lose something are left to `explain`, which checks that they still apply. With `everything`, only
+    the outdated ones are.
     """
     if report.run.commands:
         yield Advice("to pause the rollout", _printable_commands(report.run.commands))
 
-    omits_risky_remedy = False
-    remedies_by_cause = [cause.remedies for cause in report.causes]
+    outdated = report.outdated_remedies
+    omits_risky_remedy = bool(outdated)
+    remedies_by_cause = [[each for each in cause.remedies if each not in outdated] for cause in report.causes]
     for introduction, remedy in sentences.with_connecting_words(remedies_by_cause):
         if remedy.loss is not Risk.NOTHING and not everything:
             omits_risky_remedy = True

@@ -12,6 +12,7 @@ from guards.kube.access import WORKFLOW
 from guards.output.event_log import encode_event
 from guards.shared.messages.advised_runs import AdvisedRun
 from guards.shared.messages.remedies import Action, Remedy, safe_remedy
+from guards.shared.messages.rules import RuleId
 from guards.simulator import faults
 from guards.simulator.wire import machines
 from tests.support.cli.enforced import FIRST, Enforced
@@ -167,6 +168,22 @@ def test_stored_destructive_command_is_withheld_once_its_target_may_have_changed
     text = lab.cli("explain").stdout
     assert (str(action) in text, "out of date" in text) == (False, True)
     assert "argo logs of-the-hook" in text
+
+
+@pytest.mark.parametrize("rule", ["hook", "R-ladder"])
+def test_full_report_leaves_an_outdated_last_resort_to_explain(lab: Enforced, rule: RuleId) -> None:
+    lab.commit(FIRST)
+    remedies = (safe_remedy("read its log", "argo logs of-the-hook"), Remedy("give its disk up", "purge-osd 3"))
+    refused_for(lab, Finding(rule, "osd.3 has not returned", remedies=remedies))
+    assert "purge-osd 3" in lab.cli("report", "--all").stdout
+
+    faults.not_ready(lab.person, f"{FIRST}-2")
+    lab.person.advance(5)
+
+    text = lab.cli("report", "--all").stdout
+    assert "purge-osd 3" not in text
+    assert "argo logs of-the-hook" in text
+    assert "capi-rollout explain" in text
 
 
 def test_failure_is_cited_from_the_lease_after_argo_has_deleted_the_workflow(lab: Enforced, tmp_path: Path) -> None:
