@@ -60,10 +60,10 @@ def gate_state_notices(situation: Situation, refusals: Iterable[Finding]) -> Ite
         yield from expired_permit_notices(poll)
 
     pool_plans = plan(poll)
+    statuses = list(map(pool_status, pool_plans))
     refusing_rules = {refusal.rule for refusal in refusals}
     plans_by_cause: dict[Finding, list[PoolGatePlan]] = {}
-    for pool_plan in pool_plans:
-        status = pool_status(pool_plan)
+    for pool_plan, status in zip(pool_plans, statuses, strict=True):
         if status.rule not in refusing_rules and _is_shown(situation, poll, pool_plan, status.rule):
             hold = None if pool_plan.allowed_removals else pool_plan.blocking_finding
             plans_by_cause.setdefault(hold or status, []).append(pool_plan)
@@ -72,7 +72,6 @@ def gate_state_notices(situation: Situation, refusals: Iterable[Finding]) -> Ite
         also_held = f"That also holds {join_truncated(other.pool.name for other in others)}." if others else ""
         yield replace(notice, impact=f"{notice.impact} {also_held}".strip())
 
-    statuses = list(map(pool_status, pool_plans))
     remaining = [finding for finding in report_gate_state(poll) if finding not in statuses]
     for finding in (*_findings_to_show(situation, poll, remaining), *_unreported_preconditions(poll, pool_plans)):
         yield _finding_notice(situation, finding)
