@@ -46,12 +46,8 @@ def test_scripts_use_no_gnu_option_and_nothing_newer_than_bash_3(name: str) -> N
 PASSED = "=========== 10 passed in 1.00s ==========="
 
 
-def run_test_script(folder: Path, outputs: dict[str, tuple[str, int]], *switches: str) -> tuple[str, int]:
-    """Run scripts/test without real tests, and return the counts of its last line and its exit code.
-
-    `outputs` gives pytest's output and exit code for the first key that occurs in its arguments.
-    """
-    cases = [f"*'{words}'*) printf '%s\\n' '{text}'; exit {code} ;;" for words, (text, code) in outputs.items()]
+def run_with_stand_ins(folder: Path, cases: list[str], *switches: str) -> subprocess.CompletedProcess[str]:
+    """Run scripts/test without real tests. `cases` are the branches of a shell `case` on pytest's arguments."""
     program(folder / ".venv/bin/python", "\n".join(['case "$*" in', *cases, f"*) echo '{PASSED}' ;;", "esac"]))
     program(folder / "scripts/install", ":")
     program(folder / "scripts/cluster", '[ "$1" = down ] && echo "the cluster is down"')
@@ -59,7 +55,16 @@ def run_test_script(folder: Path, outputs: dict[str, tuple[str, int]], *switches
     (folder / "ci/cluster/talos-lab").mkdir(parents=True)
     command = [shutil.copy(ROOT / "scripts/test", folder / "scripts"), *switches]
     environment = os.environ | {"PATH": f"{folder}/bin:{os.environ['PATH']}"}
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
+def run_test_script(folder: Path, outputs: dict[str, tuple[str, int]], *switches: str) -> tuple[str, int]:
+    """Run scripts/test without real tests, and return the counts of its last line and its exit code.
+
+    `outputs` gives pytest's output and exit code for the first key that occurs in its arguments.
+    """
+    cases = [f"*'{words}'*) printf '%s\\n' '{text}'; exit {code} ;;" for words, (text, code) in outputs.items()]
+    done = run_with_stand_ins(folder, cases, *switches)
     total = re.fullmatch(r"=+ (.*) in \d+\.\d\ds =+", done.stdout.splitlines()[-1])
     assert total, done.stdout + done.stderr
     return total[1], done.returncode
@@ -81,6 +86,15 @@ def test_test_script_ends_with_the_total_of_both_halves_and_counts_a_repeated_te
 ) -> None:
     outputs = {"--last-failed": ("1 failed in 0.30s", 1), "pytest_cache/first": first, "pytest_cache/second": second}
     assert run_test_script(tmp_path, outputs) == (total, code)
+
+
+@pytest.mark.thorough
+def test_terminated_test_script_shows_how_far_each_part_got(tmp_path: Path) -> None:
+    # The stand-in for the simulated rollouts hangs, and ends the script as a time limit would.
+    hang = "*'worksteal tests/rollouts'*) echo '....  [ 74%]'; kill $PPID; exec sleep 60 ;;"
+    done = run_with_stand_ins(tmp_path, [hang], "--cluster")
+    assert done.returncode == 143
+    assert "rollouts <==\n....  [ 74%]" in done.stdout
 
 
 @pytest.mark.parametrize(
