@@ -20,11 +20,18 @@ SLOW_FILE = """
     pathlib.Path("imported").touch()
     def test_slow(): pass
 """
+SAMPLED_FILE = """
+    import pytest
+    @pytest.mark.sample({size})
+    @pytest.mark.parametrize("case", [*"abcde", pytest.param("z", marks=pytest.mark.deep)])
+    def test_variants(case): pass
+"""
 
 
 @pytest.fixture
 def project(pytester, pytestconfig):
-    pytester.makeini(f"[pytest]\ntestpaths = own\npythonpath = {pytestconfig.rootpath}\nmarkers =\n thorough\n cluster")
+    markers = "\n thorough\n cluster\n deep\n sample"
+    pytester.makeini(f"[pytest]\ntestpaths = own\npythonpath = {pytestconfig.rootpath}\nmarkers ={markers}")
     pytester.makeconftest('pytest_plugins = ["tests.support.selection"]')
     pytester.makepyfile(**{"own/test_mixed": TESTS, "own/test_slow": SLOW_FILE})
     return pytester
@@ -43,3 +50,19 @@ def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, proces
 @pytest.mark.parametrize(("argument", "passed"), [("--thorough", 3), ("own/test_slow.py", 1)])
 def test_excluded_file_runs_with_its_switch_or_when_it_is_named(project, argument, passed):
     assert project.runpytest_subprocess(argument).parseoutcomes()["passed"] == passed
+
+
+@pytest.mark.parametrize(
+    ("size", "arguments", "cases"),
+    [
+        (3, ["--cluster"], "ace"),
+        (1, ["--cluster"], "a"),
+        (9, ["--cluster"], "abcde"),
+        (3, ["--thorough"], "abcde"),
+        (3, ["--cluster", "--deep"], "abcdez"),
+    ],
+)
+def test_only_the_selection_of_ci_is_sampled(project, size, arguments, cases):
+    project.makepyfile(**{"own/test_sampled": SAMPLED_FILE.format(size=size)})
+    result = project.runpytest_subprocess("--collect-only", "-q", *arguments)
+    assert "".join(line[-2] for line in result.outlines if "test_variants[" in line) == cases

@@ -1,7 +1,7 @@
 """A pytest plugin that selects tests by the switches of scripts/test, and reports what did not run."""
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +12,7 @@ SWITCHES = {
     "kind": "need Docker and kind",
     "nodes": "need real nodes in Docker",
     "gitops": "need Argo CD or Flux",
-    "deep": "are long profiles or rare scenarios",
+    "deep": "are long profiles, rare scenarios or variants",
     "cluster": "need the test cluster or its programs",
     "thorough": "are slow: whole rollouts, processes",
 }
@@ -57,10 +57,26 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return None
 
 
+def cases_outside_samples(items: list[pytest.Item]) -> set[pytest.Item]:
+    """Return the cases that `sample(n)` leaves out. It keeps n that are evenly spaced, from the first to the last."""
+    sampled_tests = defaultdict(list)
+    for item in items:
+        if (sample := item.get_closest_marker("sample")) and not item.get_closest_marker("deep"):
+            sampled_tests[item.nodeid.partition("[")[0], sample.args[0]].append(item)
+    outside = set()
+    for (_, size), cases in sampled_tests.items():
+        step = (len(cases) - 1) / max(size - 1, 1)
+        outside |= set(cases) - {cases[round(position * step)] for position in range(size)}
+    return outside
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     excluded, left_out = excluded_markers(config), {}
+    variants = cases_outside_samples(items) if config.getoption("--cluster") else ()  # only CI has a time limit
     for item in items:
         markers = {each.name for each in item.iter_markers()}
+        if item in variants:
+            markers.add("deep")
         if item.nodeid in config.args:  # a deep test runs when it is named in full
             markers.discard("deep")
         if reason := next((each for each in excluded if each in markers), None):

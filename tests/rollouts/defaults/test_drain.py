@@ -122,6 +122,7 @@ def test_eviction_is_repeated_until_the_budget_allows_it(lab, apps):
     assert (lab.grants[0].at > 400, apps.stopped_abruptly) == (True, [])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("obstacle", ["disruption budget web", "still terminating", "not completed"])
 @pytest.mark.parametrize("loses_its_pod", [False, True])
 def test_pod_that_never_leaves_fails_the_run_at_the_time_limit(lab, apps, obstacle, loses_its_pod):

@@ -71,6 +71,7 @@ def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_thr
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("when", ["held", "mid-run"])
 @pytest.mark.parametrize(
     ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
@@ -239,6 +240,7 @@ def test_control_plane_machine_that_never_booted_needs_replace_even_after_the_sp
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("heals", [True, False], ids=["reboot", "delete"])
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):

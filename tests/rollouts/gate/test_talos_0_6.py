@@ -55,6 +55,7 @@ def test_a_commit_stays_held_through_the_upgrade_of_the_provider_and_the_same_se
     assert_safe(cluster, CP + W)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("seconds", [0, 3, 10, 20, 30, 45, 60])
 def test_the_provider_can_be_upgraded_during_a_run(seconds):
     cluster = Cluster("cp")

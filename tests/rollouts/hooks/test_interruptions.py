@@ -8,6 +8,7 @@ from tests.support.rollouts.lab import CLOSED_WINDOW
 pytestmark = pytest.mark.thorough
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
 @pytest.mark.parametrize("when", ["during", "following"])

@@ -65,6 +65,7 @@ def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
 
 
 @both_pools
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("phase", [START, BEFORE])
 def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, phase):
     lab = Hooked(pool)
@@ -80,6 +81,7 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
 
 
 @both_pools
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
 def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
@@ -161,6 +163,7 @@ def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has
     assert lab.seconds >= last.ended + wait - 1
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("budget", ["1", "2"])
 @pytest.mark.parametrize("changed", [("a", "b"), ("cp", "b")], ids="-".join)
 def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(changed, budget):
@@ -189,6 +192,7 @@ def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configu
     assert (lab.most_records, lab.judge.peak) == (1, 1)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
 def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")

@@ -51,6 +51,7 @@ def repair_and_reset(lab: Scene) -> None:
     lab.press_reset(lab.name)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("name", "absence"),
     [

@@ -274,6 +274,7 @@ def test_member_id_outlives_the_pod():
     assert command in lost.execute().sentence
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("later", [{"acknowledge": "true"}, {"repair": "true"}, {"replaceMachine": "cp-1"}], ids=str)
 @pytest.mark.parametrize("skips_record", [False, True], ids=["open", "skipped"])
 def test_no_later_run_takes_a_machine_beside_the_leftover_member(later, skips_record):

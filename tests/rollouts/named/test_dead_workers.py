@@ -65,6 +65,7 @@ def test_second_check_alone_keeps_a_last_copy(monkeypatch) -> None:
     assert (run.exit, lab.grants, "named:" in run.sentence) == (1, [], True)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("provision", [100, 1000], ids=["awaits its check", "awaits its host"])
 def test_word_takes_a_worker_whose_health_check_is_held_beside_an_open_replacement(provision: int) -> None:
     lab = Hooked("w")

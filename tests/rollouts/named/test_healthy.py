@@ -16,6 +16,7 @@ from tests.support.storage.cloudnativepg import World, on, serve
 pytestmark = pytest.mark.thorough
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("pending", [(), ("w",), ("cp", "w")])
 @pytest.mark.parametrize("name", ["w-2", "cp-2"])
 @pytest.mark.parametrize("options", [{}, {"provider": COMMUNITY}, {"provider": KUBEADM}], ids=str)

@@ -20,6 +20,7 @@ def test_run_without_a_command_is_refused() -> None:
     assert lab.grants == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_killed", [True, False])
 def test_held_run_ends_soon_after_its_command(is_killed: bool) -> None:
     lab = Hooked("w")

@@ -37,6 +37,7 @@ def is_up_to_date(world, name):
 # A successor that does not work
 
 
+@pytest.mark.sample(1)
 @GUARDS
 @SUCCESSORS
 def test_outdated_successor_goes_by_a_permit_and_the_next_gets_the_reverted_spec(pool, successor, guard):
@@ -55,6 +56,7 @@ def test_successor_that_fails_a_hook_or_a_check_stays_without_the_word(pool, suc
     assert world.permitted == [f"{pool}-1"]
 
 
+@pytest.mark.sample(2)
 @GUARDS
 @SUCCESSORS
 def test_successor_that_is_up_to_date_goes_by_a_go_ahead_and_the_next_must_pass(pool, successor, guard):
@@ -212,6 +214,7 @@ def test_member_that_never_booted_gets_a_go_ahead_because_its_provider_would_not
     assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-1", "cp-4"], {"cp-4"})
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
 def test_failing_hook_of_another_replacement_waits_for_the_worker_that_is_down(fault):
     world = reverted("cp", hooks=True)

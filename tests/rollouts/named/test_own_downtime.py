@@ -34,6 +34,7 @@ def assert_replaced(lab: Lab, run: Run, name: str) -> None:
     assert not re.search(rf"(waiting for {name}\b|{name} is not stable).*\[(budget|quorum)\]", run.log)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(
     "fault", [faults.cut_power, faults.not_ready, faults.break_infrastructure, Lab.lose_node_reference]

@@ -16,6 +16,7 @@ QUICK = (0, 7, 9, 12)
 SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for seed in range(49)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
     scenario = generate(seed)
@@ -66,6 +67,7 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
     assert Rollout(scenario).play() == {}
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
 def test_next_run_completes_a_rollout_that_was_stopped_before_its_last_soak_or_health_check_ended(

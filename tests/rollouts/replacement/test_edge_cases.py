@@ -23,6 +23,7 @@ def blip(lab, name, seconds=10):
     lab.after(seconds, extra_faults.recover, lab, name)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("node_seen", [True, False], ids=["node-seen", "node-unseen"])
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
@@ -116,6 +117,7 @@ def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missi
     assert lab.permitted == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("cause", ["same pool", "other scope", "autoscaler"])
 @pytest.mark.thorough
 def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting(cause):
@@ -147,6 +149,7 @@ def test_rollout_succeeds_although_the_pool_has_two_surplus_machines_that_never_
     lab.run().succeeded()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("fix", ["revert", "forward"])
 @pytest.mark.thorough
 def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):

@@ -71,6 +71,7 @@ def corrected_replicas(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("history", [corrected_strategy, corrected_replicas])
 @pytest.mark.parametrize("check", [False, True], ids=["no check", "check"])
 def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_host(history, check):

@@ -166,6 +166,7 @@ def assert_only_the_control_plane_rolled(lab: Watched) -> None:
     assert len(lab.pages("submit")) == 1
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("queue", [False, True])
 @pytest.mark.parametrize("changed", [["cp"], ["cp", "w"]])
 def test_worker_commit_lets_a_waiting_control_plane_roll(changed, queue):
@@ -334,6 +335,7 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
 
 
 @both_waits
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
 def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
     lab = Watched("w")

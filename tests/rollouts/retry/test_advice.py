@@ -60,6 +60,7 @@ SITUATIONS = {
 
 
 @GUARDS
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guard):
     build, way = SITUATIONS[situation]
@@ -108,6 +109,7 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
 
 
 @GUARDS
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("corrected", [False, True], ids=["bad commit", "corrected"])
 @pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
 def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard):
@@ -121,6 +123,7 @@ def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard
 
 
 @GUARDS
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["a", "cp"])
 def test_retry_can_lose_data(pool, guard):
     assert [each.loss for each in retries(reverted(pool, **guard))] == ["data"]

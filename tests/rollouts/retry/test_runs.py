@@ -26,6 +26,7 @@ def cleanups(world):
     return [(each.machine, each.values["successor"], each.values["prepared"]) for each in calls]
 
 
+@pytest.mark.sample(2)
 @GUARDS
 @POOLS
 def test_named_successor_is_replaced_under_the_same_record(pool, successor, guard):
@@ -38,6 +39,7 @@ def test_named_successor_is_replaced_under_the_same_record(pool, successor, guar
 
 @GUARDS
 @POOLS
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair -p repairMachines={}"])
 def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard, flags):
     world = reverted(pool, **guard)
@@ -54,6 +56,7 @@ def test_name_lifts_nothing_for_a_successor_that_is_up_to_date(pool, successor, 
 
 
 @GUARDS
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "names"), [("a", "a-2"), ("a", "a-3"), ("a", "a-2 a-3"), ("cp", "cp-2 cp-4")])
 def test_nothing_goes_while_the_controller_would_pick_a_healthy_machine(pool, names, guard):
     world = stalled(pool, **guard)
@@ -83,6 +86,7 @@ def test_deferred_hook_or_check_holds_the_next_machine_if_it_fails_again(guard):
     assert world.permitted == ["cp-1", "cp-4"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("other", ["b-1", "cp-2"])
 @pytest.mark.parametrize("budget", [1, 2])
 @pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
@@ -201,6 +205,7 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("event", ["hook", "decision", "grant", "removal", "ready"])
 def test_retry_survives_a_killed_pod(event):
     world = reverted(hooks=True)

@@ -44,6 +44,7 @@ def test_run_finishes_the_hooks_and_the_next_run_needs_no_acknowledgement(pool):
 
 
 @both_pools
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("wait", ["soak", "check"])
 def test_soak_and_failing_check_may_outlast_the_timeout(pool, wait):
     lab = stopping_at(f"{pool}-1", "cp", "w", hooks={}) if pool == "cp" else stopping_at("w-1", "w", hooks={})
@@ -249,6 +250,7 @@ def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
     assert lab.called(AFTER) == []
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("is_active", [True, False])
 @pytest.mark.parametrize("contract", ["1", "2", CONTRACT])
 def test_only_a_template_of_this_version_is_trusted_to_take_no_other_machine(is_active, contract):

@@ -131,6 +131,7 @@ def leaves_no_trace(site):
     site.live(900)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("situation", [healthy_member, dead_worker, outdated_successor, surplus_worker])
 def test_machine_goes_if_nothing_has_changed(install, situation):
     site, name, flags = prepared(install, situation)

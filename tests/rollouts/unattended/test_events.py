@@ -78,6 +78,7 @@ def test_a_worker_commit(install, starts):
 
 
 @BOTH
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("windows", ["", "mon 00:30 6h"])
 def test_a_worker_commit_during_a_run(install, starts, windows):
     site = install(starts, windows=windows)
@@ -109,6 +110,7 @@ def test_a_lost_event(install, starts):
 
 
 @BOTH
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [0, 1])
 def test_a_lifted_hold(install, starts, removals):
     site = install(starts)
@@ -247,6 +249,7 @@ def test_a_product_upgrade_is_silent_and_the_next_commit_rolls(install):
     finishes_alone(site)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("starts", [None, "lost-events", "continue", "all"])
 def test_a_stop_outlives_the_ttl_and_a_restart_of_the_event_source(install, starts):
     site = install(starts)

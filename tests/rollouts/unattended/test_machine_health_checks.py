@@ -256,6 +256,7 @@ def test_run_acknowledges_no_failure(install):
     assert "[last-run]" in settle(site).sentence
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("ending", ["command", "stop", "terminate", "delete"])
 def test_run_that_a_person_has_ended_is_not_started_again(install, ending):
     site = checked(install)
@@ -404,6 +405,7 @@ def test_dead_worker_stays_while_a_control_plane_machine_is_down(install):
     assert site.removed == []
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("ending", ["failure", "stop", "outage of Argo"])
 def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending):
     site = with_dead_successor(install)

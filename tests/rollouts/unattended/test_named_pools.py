@@ -94,6 +94,7 @@ def test_the_backstop_does_not_take_an_interrupted_run_for_a_new_change(install)
     assert [(run.parameters.pools, run.exit) for run in site.automatic_runs] == [(("x",), 0)]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("starts", [None, "all"])
 @pytest.mark.parametrize("edit", ["commit", "scaling"])
 def test_a_triggered_run_leaves_what_the_person_left(install, starts, edit):

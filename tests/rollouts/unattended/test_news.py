@@ -48,6 +48,7 @@ def waiting_by(judged, choice):
     return site
 
 
+@pytest.mark.sample(2)
 @ENDINGS
 def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged, ending):
     site = judged("lost-events")
@@ -63,6 +64,7 @@ def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged,
     assert not sent_within(site, 3 * HOUR)
 
 
+@pytest.mark.sample(2)
 @ENDINGS
 def test_a_failure_a_second_one_and_the_recovery_are_each_announced_at_the_next_pass(judged, ending):
     site = ended(judged, ending)
@@ -195,6 +197,7 @@ def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
     assert True in urgencies(sent_within(site, PASS))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["w-1", "cp-4"])
 def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judged, name):
     site = awaiting_approval(judged)

@@ -180,6 +180,7 @@ def test_first_message_leaves_out_the_pools_of_another_scope(install):
     assert "MachineDeployment" not in first["message"]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(("starts", "has_trigger"), [*((each, True) for each in BACKSTOPS), ("all", False)])
 @pytest.mark.parametrize("is_midway", [False, True])
 def test_advice_after_a_hold_comes_true(install, starts, has_trigger, is_midway):
@@ -219,6 +220,7 @@ def test_stop_after_a_hold_withdraws_the_promise(install):
     assert not site.starts_by_itself()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "starts", "has_trigger"),
     [("cp", None, True), ("cp", "lost-events", True), ("cp", "all", False), ("w", None, True), ("w", "all", True)],

@@ -111,6 +111,7 @@ def refused_submit(site):
     site.lift_hold()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "event",
     [

@@ -86,6 +86,7 @@ def test_successor_that_never_boots_blocks_no_revert(install):
     assert (settle(site).exit, site.removed) == (0, ["w-1", "w-3"])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["command", "terminate", "revert"])
 @pytest.mark.parametrize("state", ["crashes", "works", "unreadable"])
 def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, how, state):

@@ -33,6 +33,7 @@ def assert_only_a_person_continues(site):
     assert_submit_finishes(site)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("release", "name"),
     [
@@ -47,6 +48,7 @@ def test_a_recorded_stop(install, release, name):
     assert_only_a_person_continues(site)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["request_stopped", "request_stopped_and_changed"])
 def test_a_stop_of_specs_after_a_repair_run_has_replaced_the_request(install, name):
     site = stopped_workers(install, "all")
@@ -66,6 +68,7 @@ def test_a_stop_of_specs_that_a_person_has_ended_for_the_control_plane(install):
     assert_submit_finishes(site)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("how", "exit_code"), [("stop", 75), ("terminate", None), ("delete", None)])
 def test_a_stopped_workflow_without_a_request_record(install, how, exit_code):
     site = stopped_workers(install, None, how)

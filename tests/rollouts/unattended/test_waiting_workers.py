@@ -40,6 +40,7 @@ def as_earlier_lease(site) -> None:
 LEASES = pytest.mark.parametrize("store", [lambda site: None, as_earlier_lease], ids=["current", "earlier"])
 
 
+@pytest.mark.sample(1)
 @PROVIDERS
 @LEASES
 def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(install, provider, store):
@@ -55,6 +56,7 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
     assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
 def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):
@@ -104,6 +106,7 @@ def test_with_backstop_all_the_scaling_takes_the_workers(install):
     assert (workers_removed(site), site.automatic_runs) == (2, [])
 
 
+@pytest.mark.sample(2)
 @PROVIDERS
 @LEASES
 def test_a_commit_whose_control_plane_is_applied_last_takes_the_workers(install, provider, store):
@@ -141,6 +144,7 @@ def test_a_combined_commit_whose_control_plane_an_earlier_run_has_followed_takes
     assert (workers_removed(site), site.converged) == (2, True)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [1, 4])
 @pytest.mark.parametrize("has_later_commit", [False, True])
 def test_an_edit_continues_an_interrupted_rollout_only_at_the_same_worker_specs(install, removals, has_later_commit):
@@ -215,6 +219,7 @@ def test_a_new_rollout_time_of_the_control_plane_takes_the_workers(install, monk
 
 
 @LEASES
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("replaces", [False, True])
 def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkeypatch, store, replaces):
     site = install(provider="kubeadm")
@@ -230,6 +235,7 @@ def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkey
 
 
 @LEASES
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [1, 4])
 def test_the_revert_of_a_combined_commit_finishes(install, store, removals):
     site = install(None)
@@ -277,6 +283,7 @@ def test_the_revert_of_a_worker_commit_still_waits_after_a_scaling(install):
     assert workers_removed(site) == 1
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("delay", ["hold", "window", "check", "check, and no event", "check after a lost pod"])
 def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_commit_waiting(install, delay):
     site = install(windows="03:00 3h" if delay == "window" else "")

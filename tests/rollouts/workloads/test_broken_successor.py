@@ -45,6 +45,7 @@ def test_page_names_the_workload_its_pod_the_node_and_the_reason():
         assert part in page.text
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("checked", [False, True])
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_ordinary_run_finishes_a_revert(pool, checked):
@@ -69,6 +70,7 @@ def test_broken_successor_does_not_become_the_baseline():
     assert lab.only_record["baseline"]["node"] == "w-1"
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("checked", [False, True])
 def test_machine_that_dies_meanwhile_is_repaired(checked):
     lab = held(checked=checked)
@@ -106,6 +108,7 @@ def assert_names_the_workload_and_the_revert(text):
     assert "revert it" in text
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "dead", "seconds", "exit_code"),
     [

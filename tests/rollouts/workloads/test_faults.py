@@ -61,6 +61,7 @@ def baseline(lab):
 # A person's run
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("commit", ["revert", "commit"], ids=["revert", "correction"])
 def test_person_replaces_a_whole_pool_again_although_its_old_machine_set_is_gone(commit):
     lab, app = held_after("w-2", "w")
@@ -184,6 +185,7 @@ def test_baseline_of_an_earlier_format_counts_every_machine_as_old():
 # An automatic run
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("config", ["1", "unrelated"], ids=["revert", "bot"])
 def test_automatic_run_replaces_no_healthy_machine_and_makes_way_for_the_printed_command(config):
     with unattended() as (site, app):

@@ -45,6 +45,7 @@ def test_status_after_a_revert_names_the_machines_that_a_run_replaces_again():
     assert "replaces w-3, w-4 with the present spec although a workload is broken" in status(lab)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("upgraded", [("cp",), ("cp", "w")])
 def test_revert_of_the_version_is_advised_if_the_upgrade_blocks_the_workers_revert(upgraded):
     lab, app = held_after("w-2", "w")

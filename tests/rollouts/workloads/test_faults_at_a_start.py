@@ -41,6 +41,7 @@ def test_commit_releases_nothing_if_the_successor_is_the_first_to_go():
     lab.assert_held([*WORKERS, "w-6"], "shop/app")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("order", ["Oldest", "Newest"])
 def test_early_revert_finishes_once_a_pod_that_never_starts_has_had_its_time(order):
     lab = Stack("w")

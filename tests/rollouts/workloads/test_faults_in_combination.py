@@ -135,6 +135,7 @@ def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab.assert_held([], "dns")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("commit", ["commit", "revert"], ids=["another commit", "the same commit"])
 def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
     lab = Stack("w", workers={"w": 2})

@@ -141,6 +141,7 @@ def test_static_pod_that_disappears_holds():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "order"), [("cp", ""), ("w", "Oldest"), ("w", "Newest")])
 @pytest.mark.parametrize("both", [True, False])
 def test_revert_replaces_both_successors_against_their_original_baselines(pool, order, both):
@@ -272,6 +273,7 @@ def test_restarts_at_startup_and_one_later_add_no_wait():
     assert duration(Restarting("cp", "w"), [MINUTE]) == duration(Restarting("cp", "w"), [])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pause", "removed"), [(MINUTE, 3), (20 * MINUTE, 6)])
 def test_successors_of_a_finished_rollout_hold_another_one_for_a_while(pause, removed, monkeypatch):
     monkeypatch.setattr(passed, "WATCH_AFTER_ROLLOUT", timedelta(minutes=15))

@@ -36,6 +36,7 @@ def taint(lab, where=is_upgraded):
 each_fault = pytest.mark.parametrize("fault", [break_dns, taint])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("test", TESTS)
 def test_failed_test_holds_until_its_printed_waiver_is_used(test):
     lab = workers()
@@ -55,6 +56,7 @@ def is_worker(host):
     return not host.is_control_plane
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("test", TESTS)
 def test_test_that_fails_on_the_old_nodes_of_one_pool_holds_nothing_and_is_named(test):
     lab = workers()
@@ -237,6 +239,7 @@ def test_new_taint_holds_until_it_is_waived(effect):
     lab.rerun(waive=TAINT_WAIVER).succeeded()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("key", "effect", "nodes"),
     [

@@ -64,6 +64,7 @@ def print_no_dns(lab):
     lab.apps.edit_log = lambda _host, text: re.sub(r".* dns .*\n", "", text)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("blind", "waived"),
     [
@@ -141,6 +142,7 @@ def test_repair_does_not_wait_for_a_test_that_works_nowhere():
     lab.assert_held(["w-1"], "pass on no Ready Node")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_skip_lets_a_commit_fix_the_network_and_keeps_the_other_tests(is_stopped):
     lab = Stack("w")
@@ -305,6 +307,7 @@ def flap(lab, test, where, period, bad_seconds):
     lab.apps.fails = fails
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("period", "bad_seconds"), [(21, 11), (600, 180), deep(240, 190), deep(1800, 120)])
 @pytest.mark.parametrize("pools", [deep(("w",)), ("cp", "w")])
 def test_test_that_flaps_on_all_nodes_holds_nothing(period, bad_seconds, pools):
@@ -336,6 +339,7 @@ def test_flapping_on_the_old_nodes_excuses_no_successor_that_never_passes():
     lab.assert_held(["w-1"], waiver("resolver"))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("period", "bad_seconds"), [(600, 180), (90, 15), deep(240, 190)])
 def test_successor_that_relapses_holds_and_pages_until_it_is_reverted(period, bad_seconds):
     lab = Stack("w", workers={"w": 4}, timings=SLOW)
@@ -366,6 +370,7 @@ def test_outage_of_all_nodes_is_no_relapse():
     assert outage_after_the_second_removal(everywhere) < 4 * MINUTE
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "skew",
     [lambda _: 900, lambda _: -900, lambda host: -900 * is_old(host), lambda host: -900 * host.is_control_plane],

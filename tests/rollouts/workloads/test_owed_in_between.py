@@ -46,6 +46,7 @@ def test_bad_commit_to_a_pool_that_is_finished_costs_one_machine():
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-1", "cp-4"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("change", "removed"), [({"config": "before"}, 6), ({"version": "v1.35.9"}, 3)])
 def test_pool_that_was_replaced_whole_can_go_back_but_not_upgrade(change, removed):
     lab = WithApplication("cp")

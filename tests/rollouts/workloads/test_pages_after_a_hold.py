@@ -26,6 +26,7 @@ def held(pool, seconds):
     return site
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("held_for", [40 * 60, 2 * HOUR])
 def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
@@ -44,6 +45,7 @@ def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
     site.end_processes()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_workload_that_works_again_pages_nobody(pool):
     site = held(pool, 2 * HOUR)

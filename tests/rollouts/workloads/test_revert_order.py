@@ -39,6 +39,7 @@ class Database(WithWorkloads, WithAnOperator):
         return self.removed[self.removed_before :]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("pools", "order", "broken", "expected"),
     [
@@ -80,6 +81,7 @@ def test_healthy_successor_whose_comparison_fails_for_a_pod_elsewhere_does_not_g
     assert lab.reverted == ["x-3", "w-3"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("moment", ["starting", "ready"])
 def test_revert_after_a_stop_before_the_fault_was_seen(moment):
     lab = Database("wx", "x-3")

@@ -62,6 +62,7 @@ def skip(lab):
     assert Terminal(lab).run(f"capi-rollout {command} --yes").exit == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("options", [{}, {"broken": ("kube-scheduler",), "crashes": True}], ids=["absent", "crashing"])
 def test_bad_release_costs_one_machine_and_its_revert_finishes(options):
     lab = held(**options)
@@ -95,6 +96,7 @@ def test_revert_finishes_without_a_baseline():
     assert lab.removed == ["cp-1", "cp-4"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("hold", [held, held_without_a_baseline])
 def test_skip_accepts_the_loss_on_one_machine(hold):
     lab = hold()

@@ -51,6 +51,7 @@ def of_revision(number):
 
 
 @each_failure
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", KINDS)
 def test_workload_that_breaks_holds_the_next_machine(kind, life):
     lab, _ = held(kind, life)
@@ -78,6 +79,7 @@ def test_nothing_holds_without_the_precondition():
     lab.run(preconditions="").succeeded()
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_hold_ends_once_the_workload_works(life):
     lab, app = broken(life=life)
@@ -121,6 +123,7 @@ def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nod
 # How long it lasts
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_hold_lasts_across_a_stop_and_a_new_commit(life):
     lab, _ = held(life=life)
@@ -131,6 +134,7 @@ def test_hold_lasts_across_a_stop_and_a_new_commit(life):
 
 
 @each_failure
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("lost_at", [11, BOOT + 2 * MINUTE])
 def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab, _ = broken(life=life)
@@ -295,6 +299,7 @@ def test_new_workload_holds_nothing(works_for):
 
 
 @each_failure
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", KINDS)
 def test_workload_that_worked_until_its_template_changed_holds_nothing(kind, life):
     lab, app = bystander(kind, recreates=kind == "Deployment")
@@ -313,6 +318,7 @@ def test_excuse_lasts_across_a_stop():
 
 
 @each_failure
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
 @pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
@@ -377,6 +383,7 @@ def test_new_template_that_cures_the_workload_ends_the_hold(life):
 # Ways out
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("waiver", ["workload/shop/app", "workload/shop/*"])
 def test_waiver_ends_the_hold(waiver):
     lab, _ = held()
@@ -386,6 +393,7 @@ def test_waiver_ends_the_hold(waiver):
     lab.rerun(waive=waiver).succeeded()
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab, _ = held(life=life, workers=3)
@@ -427,6 +435,7 @@ def heal_without_upgraded_nodes(lab, app):
     lab.schedule_when(lambda: not any(host.is_upgraded for host in lab.apps.nodes), app.heal)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("count", [1, deep(2), 3])
 def test_revert_finishes_however_many_machines_were_replaced(pool, count):

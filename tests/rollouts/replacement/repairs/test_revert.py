@@ -103,6 +103,7 @@ def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_
 
 
 @both_pools
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
 def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_has_been_ready(pool, fails_later):
     lab = Lab(pool)
@@ -117,6 +118,7 @@ def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_h
 
 
 @both_pools
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
 def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_the_machine_was_once_ready(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"

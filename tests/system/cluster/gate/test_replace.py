@@ -87,6 +87,7 @@ def is_etcd_healthy(lab: Lab) -> bool:
     return conditions["EtcdClusterHealthyCondition"] == "True"
 
 
+@pytest.mark.deep
 def test_ready_machine_with_a_dead_etcd_member_is_replaced(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 1})
     broken = lab.machines(CP)[1]
