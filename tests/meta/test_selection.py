@@ -37,6 +37,7 @@ def project(pytester, pytestconfig):
     return pytester
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("processes", ["0", "1"])
 def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, processes):
     result = project.runpytest_subprocess("-n", processes)
@@ -47,11 +48,13 @@ def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, proces
     assert not (project.path / "imported").exists()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("argument", "passed"), [("--thorough", 3), ("own/test_slow.py", 1)])
 def test_excluded_file_runs_with_its_switch_or_when_it_is_named(project, argument, passed):
     assert project.runpytest_subprocess(argument).parseoutcomes()["passed"] == passed
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("size", "arguments", "cases"),
     [

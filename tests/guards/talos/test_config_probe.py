@@ -94,6 +94,7 @@ INVALID = {
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", HEALTHY)
 def test_valid_talos_configuration_passes_the_precondition(real: Path, case: str) -> None:
     assert evaluated(context(real, **HEALTHY[case])) == []
@@ -124,6 +125,7 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("spec", "statuses"),
     [

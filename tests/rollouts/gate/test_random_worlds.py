@@ -68,7 +68,7 @@ def test_healthy_rollout_follows_the_configured_pool_order_and_stays_within_the_
     assert not run.logged("unpermitted")
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_rollout_with_random_faults_and_commits_gets_no_unsafe_permit_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")

@@ -71,7 +71,7 @@ def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_thr
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("when", ["held", "mid-run"])
 @pytest.mark.parametrize(
     ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
@@ -192,6 +192,7 @@ def corrected(pool, fix, **broken):
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
 @pytest.mark.parametrize("stage", ["boot", "ready"])
 def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage):

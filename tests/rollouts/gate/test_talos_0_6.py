@@ -23,6 +23,7 @@ def assert_safe(cluster, removed):
     assert cluster.converged
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("provider", "line"), [("talos", "0.6"), ("talos-community", "0.13")])
 def test_a_commit_is_held_and_then_replaces_one_machine_at_a_time(provider, line):
     cluster = Cluster("cp", "w", provider=provider, provider_line=line)
@@ -55,7 +56,7 @@ def test_a_commit_stays_held_through_the_upgrade_of_the_provider_and_the_same_se
     assert_safe(cluster, CP + W)
 
 
-@pytest.mark.sample(4)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("seconds", [0, 3, 10, 20, 30, 45, 60])
 def test_the_provider_can_be_upgraded_during_a_run(seconds):
     cluster = Cluster("cp")
@@ -107,6 +108,7 @@ def hang_leaving(cluster, name, seconds):
     cluster.schedule_when(is_marked, stall)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [1, 45, 200])
 def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hook_once(seconds):
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")

@@ -162,6 +162,7 @@ def test_no_hooks_run_for_the_machines_of_an_exempt_pool():
     assert lab.order == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("wait", ["window", "approval", "check"])
 def test_hooks_do_not_start_while_the_run_waits_for_a_window_an_approval_or_a_check(wait):
     lab = Hooked("w", workers={"w": 1})

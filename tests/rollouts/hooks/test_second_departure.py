@@ -83,6 +83,7 @@ def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of
     assert lab.called(BEFORE, "cp-4")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     lab = Counted("w", workers={"w": 2, "z": 1}, hooks={"workers/w": BOTH, "workers/z": {phase: ["added"]}})
@@ -99,7 +100,7 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     assert [call.machine for call in lab.called(phase) if call.name == "added"] == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("latency", [4, 40, 120])
 def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_another_machine(monkeypatch, latency):
     lab = Counted("w", hooks={"": BOTH})
@@ -128,7 +129,7 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
     assert (lab.called(BEFORE)[0].machine, lab.removed[0]) == ("w-1", "w-3")
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_departure_has_its_own_hooks_despite_random_commits_deletions_and_killed_pods(seed):
     random = Random(seed)

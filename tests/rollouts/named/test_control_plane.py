@@ -88,6 +88,7 @@ DOUBTS = {
 }
 
 
+@pytest.mark.sample(8)
 @pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_doubt_about_another_member_holds_the_machine(doubt, is_dead):
@@ -274,7 +275,7 @@ def test_member_id_outlives_the_pod():
     assert command in lost.execute().sentence
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("later", [{"acknowledge": "true"}, {"repair": "true"}, {"replaceMachine": "cp-1"}], ids=str)
 @pytest.mark.parametrize("skips_record", [False, True], ids=["open", "skipped"])
 def test_no_later_run_takes_a_machine_beside_the_leftover_member(later, skips_record):

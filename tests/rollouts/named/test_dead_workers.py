@@ -17,6 +17,7 @@ def is_whole(lab: Lab) -> bool:
     return sum(machine.is_serving for machine in lab.machines()) == 6
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pending", [(), ("cp", "w")])
 def test_dead_worker_is_replaced(pending: tuple[str, ...]) -> None:
     lab = Hooked(*pending)

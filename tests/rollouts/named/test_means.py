@@ -90,6 +90,7 @@ def test_successor_that_never_booted_needs_no_word():
     assert (world.removed, is_up_to_date(world, "a-4")) == (["a-1", "a-3"], True)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("marked", "by_permit"), [((), False), (("a-4",), True), (("a-3", "a-4"), False)])
 def test_worker_gets_a_permit_only_if_its_machine_set_can_pick_no_other(marked, by_permit):
     world = Outage({"a": 2}, deletion_order="Newest")

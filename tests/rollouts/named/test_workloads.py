@@ -70,7 +70,7 @@ def test_workload_that_is_broken_only_on_the_named_machine_does_not_hold_it() ->
     assert (run.exit, lab.removed) == (0, ["w-1", "x-2"]), run.sentence
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("node_names", "name"), [(["x-2"], "x-1"), (["x-1", "x-2"], "x-1"), (["x-1", "x-2"], "x-2")])
 def test_workload_that_is_broken_on_another_machine_holds_the_named_one(node_names: list[str], name: str) -> None:
     lab = held_by_crashes(*node_names)

@@ -16,7 +16,7 @@ QUICK = (0, 7, 9, 12)
 SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for seed in range(49)]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
     scenario = generate(seed)
@@ -28,6 +28,7 @@ SINGLE = Scenario(changed=("b",))
 BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100),))
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("invariant", "scenario", "weaker"),
     [
@@ -107,6 +108,7 @@ def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_p
     assert rollout.grants[-1].at - resumed < 200
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("lasts", "count"), [(120, 0), (500, 1)])
 def test_check_that_cannot_be_read_pages_after_the_progress_timeout(lasts: int, count: int) -> None:
     rollout = Rollout(replace(SMALL, stable_for=60, events=(Event("check errors", 1, 5, lasts=lasts),)))

@@ -36,7 +36,7 @@ def untouched(lab: Lab) -> bool:
 # Versions
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
 @pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
 def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version_is_corrected(version, rule, probes):
@@ -112,7 +112,7 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     assert len(lab.removed) == (3 if pool == "cp" else 6)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @MISSPELT
 def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     lab = misspelt(pool, kind)
@@ -143,7 +143,7 @@ def test_run_waits_until_rbac_allows_it_to_list_templates():
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
 def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreated(pool, moment):

@@ -23,7 +23,7 @@ def blip(lab, name, seconds=10):
     lab.after(seconds, extra_faults.recover, lab, name)
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("node_seen", [True, False], ids=["node-seen", "node-unseen"])
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
@@ -58,6 +58,7 @@ def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_on
     assert new not in lab.permitted
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
 def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_during_an_api_outage(pool, seconds):

@@ -45,7 +45,7 @@ def idle_run(lab: Lab, **parameters: str) -> None:
 
 
 @both_pools
-@pytest.mark.sample(4)
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("loss", LOSSES)
 def test_soak_continues_where_it_left_off_after_this_tool_is_upgraded_or_a_backup_is_restored(pool, loss):
     lab = Lab(pool)

@@ -234,6 +234,7 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
     assert lab.grants[1].at - available >= SOAK
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_run_still_waits_for_a_health_check_after_a_hook_if_a_machines_status_is_briefly_stale(pool):
     """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""

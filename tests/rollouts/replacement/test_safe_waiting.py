@@ -100,6 +100,7 @@ def test_surplus_worker_without_a_host_does_not_block_the_control_plane_rollout(
     assert lab.permitted == ["cp-1"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("paused", [False, True])
 @pytest.mark.parametrize("manual", ["a", "b"])
 def test_pool_with_the_ondelete_strategy_gets_no_permit_and_does_not_block_other_pools(manual, paused):

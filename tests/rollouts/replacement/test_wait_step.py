@@ -166,7 +166,7 @@ def assert_only_the_control_plane_rolled(lab: Watched) -> None:
     assert len(lab.pages("submit")) == 1
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("queue", [False, True])
 @pytest.mark.parametrize("changed", [["cp"], ["cp", "w"]])
 def test_worker_commit_lets_a_waiting_control_plane_roll(changed, queue):
@@ -288,6 +288,7 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     assert "stopped while it was suspended" in result.sentence
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
 def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_up_the_run_deadline(wait):
     lab = Watched("w")
@@ -319,6 +320,7 @@ def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension
     lab.run(**APPROVAL).succeeded()
 
 
+@pytest.mark.sample(1)
 @both_waits
 def test_new_run_takes_over_the_lease_of_a_run_that_failed_while_waiting(wait):
     lab = Watched("w")
@@ -335,7 +337,7 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
 
 
 @both_waits
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
 def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
     lab = Watched("w")
@@ -358,6 +360,7 @@ def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     assert (lab.permitted, len(lab.pages("--repair"))) == ([], 1)
 
 
+@pytest.mark.sample(1)
 @both_waits
 def test_dead_worker_is_replaced_first_once_the_wait_is_over(wait):
     lab = Watched("w")

@@ -93,6 +93,7 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
 
 
+@pytest.mark.sample(1)
 @GUARDS
 def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     world = stalled(**guard)
@@ -187,6 +188,7 @@ def test_no_run_that_is_offered_as_harmless_wipes_the_last_copy():
     assert world.permitted == ["a-1"]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("second", [True, False], ids=["another has failed", "alone"])
 @pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
 def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw, second):

@@ -26,7 +26,7 @@ def cleanups(world):
     return [(each.machine, each.values["successor"], each.values["prepared"]) for each in calls]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @GUARDS
 @POOLS
 def test_named_successor_is_replaced_under_the_same_record(pool, successor, guard):
@@ -97,6 +97,7 @@ def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, faul
     assert world.permitted == ["a-1"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("silent", ["a-2", "cp-2"])
 def test_retry_waits_for_the_heartbeat_of_every_other_node(silent):
     world = reverted(connected=True)
@@ -125,6 +126,7 @@ def test_successor_stays_if_its_own_before_hook_fails():
     assert (world.permitted, world.cluster.order[-1]) == (["a-1"], (BEFORE, "a-3"))
 
 
+@pytest.mark.sample(1)
 @GUARDS
 def test_retry_waits_for_the_soak_time_and_its_successor_soaks_again(guard):
     world = reverted(soak=900, **guard)
@@ -197,6 +199,7 @@ def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating
     assert world.permitted == ["a-1"]
 
 
+@pytest.mark.sample(1)
 @POOLS
 def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_recorded(pool, successor):
     world = reverted(pool, hooks=True)
@@ -205,7 +208,7 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("event", ["hook", "decision", "grant", "removal", "ready"])
 def test_retry_survives_a_killed_pod(event):
     world = reverted(hooks=True)

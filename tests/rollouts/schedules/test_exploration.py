@@ -67,7 +67,7 @@ def test_failure_within_the_freshness_limit_is_counted_as_a_documented_limit() -
     assert tally_of([play(schedule)]).excused == {TOO_RECENT: 1}
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("handover", HANDOVERS, ids=str)
 def test_only_a_permit_for_a_delete_outlasts_a_long_absence_of_the_pod(handover) -> None:
     schedule = placed(handover, ("grant", "dead-kubelet", "b-2"), ("grant", "kill", 100))

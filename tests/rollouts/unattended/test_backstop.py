@@ -245,7 +245,7 @@ def test_it_goes_on_while_each_run_replaces_a_machine(install):
     assert not site.notices
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("has_accident", [False, True])
 def test_a_commit_that_does_not_boot_costs_one_machine(install, pool, has_accident):

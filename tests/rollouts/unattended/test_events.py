@@ -78,7 +78,7 @@ def test_a_worker_commit(install, starts):
 
 
 @BOTH
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("windows", ["", "mon 00:30 6h"])
 def test_a_worker_commit_during_a_run(install, starts, windows):
     site = install(starts, windows=windows)
@@ -90,6 +90,7 @@ def test_a_worker_commit_during_a_run(install, starts, windows):
     needs_the_opt_in(site)
 
 
+@pytest.mark.sample(1)
 @BOTH
 def test_a_certificate_rotation(install, starts):
     site = install(starts, provider="kubeadm")
@@ -110,7 +111,7 @@ def test_a_lost_event(install, starts):
 
 
 @BOTH
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("removals", [0, 1])
 def test_a_lifted_hold(install, starts, removals):
     site = install(starts)
@@ -123,6 +124,7 @@ def test_a_lifted_hold(install, starts, removals):
     finishes_alone(site)
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(("starts", "has_report"), [("continue", True), ("all", False)])
 @pytest.mark.parametrize("how", LOST_PODS)
 def test_a_pod_that_is_lost_for_good(install, starts, how, has_report):

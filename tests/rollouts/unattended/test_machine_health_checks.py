@@ -405,7 +405,7 @@ def test_dead_worker_stays_while_a_control_plane_machine_is_down(install):
     assert site.removed == []
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("ending", ["failure", "stop", "outage of Argo"])
 def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending):
     site = with_dead_successor(install)
@@ -490,6 +490,7 @@ def kill_when_ready(site, name: str, after: float) -> None:
     faults.cut_power(site, name)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("after", [5, HOUR], ids=["during its replacement", "after it"])
 def test_second_failed_successor_in_a_row_is_kept_and_pages(install, after):
     site = checked(install)

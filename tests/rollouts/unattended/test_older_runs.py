@@ -55,7 +55,7 @@ def test_a_queued_submit_ends_no_stop(install, how):
     assert_stopped(site)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("how", ["Stop", "Terminate", "Delete"])
 def test_a_submit_in_the_second_of_the_stop_is_refused_and_its_advice_continues(install, how):
     site, run = in_the_first_worker(install)
@@ -218,7 +218,7 @@ def test_a_stop_from_a_clock_that_was_ahead_refuses_only_one_run(install):
     settle(site).succeeded()
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("repeats_steps", [False, True])
 @pytest.mark.parametrize("how", ["stop", "stop --after-machine", "Stop", "Terminate", "Terminate with a dead pod"])
 def test_retry_ends_no_stop_but_resubmit_does(install, how, repeats_steps):

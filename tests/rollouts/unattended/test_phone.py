@@ -180,7 +180,7 @@ def test_first_message_leaves_out_the_pools_of_another_scope(install):
     assert "MachineDeployment" not in first["message"]
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("starts", "has_trigger"), [*((each, True) for each in BACKSTOPS), ("all", False)])
 @pytest.mark.parametrize("is_midway", [False, True])
 def test_advice_after_a_hold_comes_true(install, starts, has_trigger, is_midway):
@@ -251,6 +251,7 @@ def test_advice_after_a_worker_commit_during_a_run_comes_true(install, starts):
     assert_advice(texts, is_automatic=is_automatic)
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "starts"), [("cp", "continue"), ("w", "continue"), ("w", "all")])
 def test_explain_leads_with_the_run_that_finishes_a_revert_after_a_stop(install, pool, starts):
     site = install(starts, kind=WithADaemonSet)

@@ -148,6 +148,7 @@ def test_machines_that_become_due_one_by_one_each_get_a_run(kubeadm_site):
     assert (site.removed, len(site.automatic_runs)) == (CP, 3)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_midway", [False, True])
 def test_a_stop_holds_it_until_the_printed_command(kubeadm_site, is_midway):
     site = kubeadm_site()

@@ -26,6 +26,7 @@ def waiting_for_a_daemon_set(install, pool="cp", **options):
     return site, run
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_revert_and_submit_replace_the_broken_successor(install, pool):
     site, _ = waiting_for_a_daemon_set(install, pool)

@@ -33,7 +33,7 @@ def assert_only_a_person_continues(site):
     assert_submit_finishes(site)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("release", "name"),
     [
@@ -68,7 +68,7 @@ def test_a_stop_of_specs_that_a_person_has_ended_for_the_control_plane(install):
     assert_submit_finishes(site)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("how", "exit_code"), [("stop", 75), ("terminate", None), ("delete", None)])
 def test_a_stopped_workflow_without_a_request_record(install, how, exit_code):
     site = stopped_workers(install, None, how)

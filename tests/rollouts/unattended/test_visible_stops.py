@@ -45,7 +45,7 @@ def test_plan_shows_the_stop_that_holds_it(install):
     assert ("rollout of MachineDeployment w was stopped" in shown, shown.count("capi-rollout submit")) == (True, 1)
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("has_trigger", [True, False])
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_trigger):

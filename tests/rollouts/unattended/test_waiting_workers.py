@@ -56,7 +56,7 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
     assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
 def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):

@@ -108,7 +108,7 @@ def assert_names_the_workload_and_the_revert(text):
     assert "revert it" in text
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("pool", "dead", "seconds", "exit_code"),
     [

@@ -18,6 +18,7 @@ from tests.support.workload_cluster import everywhere
 pytestmark = pytest.mark.thorough
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("skipped_check", ["", "ControlPlaneIsStable"])
 def test_no_worker_goes_again_if_its_successor_would_be_newer_than_the_held_control_plane(skipped_check):
     lab, _ = held_after("w-2", "w")

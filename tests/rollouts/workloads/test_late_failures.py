@@ -101,6 +101,7 @@ def held(pool="w", **options):
     return lab
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pool", "static"), [("w", False), ("cp", True)])
 def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool, static):
     lab = held(pool, static=static)
@@ -114,6 +115,7 @@ def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool,
             assert part in advice
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("stop_after", [1, 250])
 def test_stop_forgets_nothing(stop_after):
     lab = broken()
@@ -141,7 +143,7 @@ def test_static_pod_that_disappears_holds():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pool", "order"), [("cp", ""), ("w", "Oldest"), ("w", "Newest")])
 @pytest.mark.parametrize("both", [True, False])
 def test_revert_replaces_both_successors_against_their_original_baselines(pool, order, both):
@@ -184,6 +186,7 @@ def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry
     assert lab.removed[5:] == ["w-4", "w-5", "cp-4", "cp-5", "cp-6"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_corrected_commit_still_waits(pool):
     lab = held(pool)

@@ -144,6 +144,7 @@ LOGS = {
 }
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("log", LOGS)
 def test_log_without_a_current_pass_holds(log):
     lab = workers()
@@ -190,6 +191,7 @@ def test_revert_replaces_the_successor(fault):
     assert lab.removed == ["w-1", "w-3"]
 
 
+@pytest.mark.sample(1)
 @each_fault
 def test_successor_of_a_revert_owes_what_the_original_node_had(fault):
     lab = workers()

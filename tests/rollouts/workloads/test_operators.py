@@ -39,6 +39,7 @@ def test_lost_instance_holds_across_a_stop():
     assert lab.removed == ["w-1"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "resolve", [lambda nodes: nodes.update({"db-1": "w-4"}), lambda nodes: nodes.pop("db-1")], ids=["back", "given up"]
 )

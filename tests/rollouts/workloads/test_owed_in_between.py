@@ -73,6 +73,7 @@ def test_restore_that_renews_every_machines_age_lifts_no_hold():
     assert lab.removed == ["cp-1"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("ready_seconds", "is_held"), [(150, True), (240, False)])
 def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     lab = WithApplication("cp")

@@ -40,6 +40,7 @@ def test_kernel_that_breaks_vxlan_costs_one_machine(pools):
     assert f"Pods on {successor} cannot reach other Nodes" in lab.advice()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("test", "pools", "cause"),
     [("resolver", ("cp", "w"), "resolver"), ("kubelet", ("cp", "w"), "kubelet"), ("clock", ("w",), "clock")],

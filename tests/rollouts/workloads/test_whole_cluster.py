@@ -51,7 +51,7 @@ def of_revision(number):
 
 
 @each_failure
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", KINDS)
 def test_workload_that_breaks_holds_the_next_machine(kind, life):
     lab, _ = held(kind, life)
@@ -102,6 +102,7 @@ def test_cluster_that_cannot_be_read_holds():
     lab.assert_held(["w-1"], "timed out")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("life", "removed"), [(15 * MINUTE, ["w-1", "w-2"]), (FLAPPING, ["w-1"])])
 def test_crashing_is_judged_against_how_the_workload_behaved_before(life, removed):
     lab, app = bystander(life=lambda _: 15 * MINUTE)
@@ -134,7 +135,7 @@ def test_hold_lasts_across_a_stop_and_a_new_commit(life):
 
 
 @each_failure
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("lost_at", [11, BOOT + 2 * MINUTE])
 def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab, _ = broken(life=life)
@@ -143,6 +144,7 @@ def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_workload_that_breaks_between_two_runs_holds_the_second(life):
     lab, app = bystander()
@@ -192,6 +194,7 @@ def held_at_the_end(life):
     return lab
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab = held_at_the_end(life)
@@ -223,6 +226,7 @@ def test_fault_at_the_last_control_plane_machine_holds_the_workers():
 # What holds nothing
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("remedy", [lambda app: app.delete(), lambda app: app.scale(0)], ids=["deleted", "zero"])
 def test_hold_ends_if_the_workload_is_deleted_or_wants_no_pods(remedy):
     lab, app = broken()
@@ -318,7 +322,7 @@ def test_excuse_lasts_across_a_stop():
 
 
 @each_failure
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
 @pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
@@ -371,6 +375,7 @@ def test_new_template_that_worked_excuses_no_later_break():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
+@pytest.mark.sample(1)
 @each_failure
 def test_new_template_that_cures_the_workload_ends_the_hold(life):
     lab, app = bystander()

@@ -20,6 +20,7 @@ def doctor_row(world):
     return row
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("unguarded", "choice", "key"),
     [

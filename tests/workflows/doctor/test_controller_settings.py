@@ -52,6 +52,7 @@ FROM_SECRET = {"name": "ARGO_NAMESPACED", "valueFrom": {"secretKeyRef": {"name":
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("config", "container", "result", "named"),
     [
@@ -139,6 +140,7 @@ PINNED = defaults(
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("config", "result", "named"),
     [

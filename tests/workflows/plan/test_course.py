@@ -33,6 +33,7 @@ BUSY_SITE = {
 }
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("pool", "cluster", "settings", "by", "command"),
     [

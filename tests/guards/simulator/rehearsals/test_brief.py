@@ -23,6 +23,7 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(7)
 @pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
 def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(play, name: str) -> None:

@@ -57,6 +57,7 @@ def test_run_after_a_revert_replaces_the_stuck_machine_without_opening_a_second_
     assert (lab.removed, lab.most_records, lab.records) == ([f"{pool}-1", f"{pool}-4"], 1, [])
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "hold"),
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL), ("w", LONG_SOAK)],
