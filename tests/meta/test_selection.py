@@ -60,6 +60,7 @@ def test_excluded_file_runs_with_its_switch_or_when_it_is_named(project, argumen
     [
         (3, ["--cluster"], "ace"),
         (1, ["--cluster"], "a"),
+        (0, ["--cluster"], ""),
         (9, ["--cluster"], "abcde"),
         (3, ["--thorough"], "abcde"),
         (3, ["--cluster", "--deep"], "abcdez"),

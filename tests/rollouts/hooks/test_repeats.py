@@ -188,6 +188,7 @@ def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
     assert "hook" not in stored_waits(lab).partition("; ")[0]
 
 
+@pytest.mark.sample(0)
 def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_repeats():
     lab = one_worker()
     lab.seconds_of[BEFORE] = 900
@@ -203,7 +204,7 @@ def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_
     assert "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("second", "pages"), [("01:00 20m", 0), ("01:00 8m", 1)])
 def test_hook_that_would_fit_a_window_pages_only_when_it_misses_a_second_one(second, pages):
     lab = one_worker()

@@ -179,7 +179,7 @@ def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(change
     assert all(grant.at >= call.ended for call, grant in zip(lab.called(AFTER), lab.grants[1:], strict=True))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @both_pools
 def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     lab = Hooked(pool, hooks={"": {BEFORE: ["prepare"], AFTER: ["purge"]}})
@@ -216,6 +216,7 @@ def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_t
     assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
 
 
+@pytest.mark.sample(0)
 def test_after_machine_hook_is_called_for_the_worker_actually_removed_not_the_predicted_one():
     lab = Hooked("w")
     lab.stall("w")

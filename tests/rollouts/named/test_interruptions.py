@@ -32,6 +32,7 @@ def test_held_run_ends_soon_after_its_command(is_killed: bool) -> None:
     lab.run(2 * HOUR).succeeded()  # it needs no acknowledgement
 
 
+@pytest.mark.sample(0)
 def test_held_run_of_a_fleet_frees_its_slot_by_ending() -> None:
     lab = Hooked()
     lab.check(lambda: False)

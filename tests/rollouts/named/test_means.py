@@ -144,6 +144,7 @@ def test_successor_stays_while_an_upgrade_keeps_cluster_api_from_creating_worker
     assert world.permitted == ["a-1"]
 
 
+@pytest.mark.sample(0)
 def test_second_bad_successor_keeps_all_pending_hooks():
     world = stalled("cp", hooks=True)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
@@ -162,6 +163,7 @@ def test_member_that_was_updated_in_place_is_updated_again_and_not_deleted_after
     assert [(each.machines, each.in_place) for each in world.history.departures] == [((name,), True)] * 2
 
 
+@pytest.mark.sample(0)
 def test_two_successors_go_in_two_runs_although_the_check_needs_both():
     world = Outage({"a": 1, "b": 1}, budget=2)
     world.cluster.check(lambda: len(world.removed) not in (2, 3))
@@ -215,7 +217,7 @@ def test_member_that_never_booted_gets_a_go_ahead_because_its_provider_would_not
     assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-1", "cp-4"], {"cp-4"})
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
 def test_failing_hook_of_another_replacement_waits_for_the_worker_that_is_down(fault):
     world = reverted("cp", hooks=True)

@@ -39,7 +39,7 @@ def test_fault_holds_a_reverted_worker_whose_successor_would_get_the_bad_spec_ag
     assert lab.removed == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("is_pod_lost", [False, True])
 def test_fault_holds_the_successor_of_the_last_old_worker(is_pod_lost: bool) -> None:
     lab, _ = held_after("w-1", "w")

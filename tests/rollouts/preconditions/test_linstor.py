@@ -160,7 +160,7 @@ def test_last_copy_alone_keeps_the_data_if_the_check_wrongly_passes(api):
     assert lab.fewest_copies == 1
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("has_disks", [True, False])
 def test_named_machine_that_is_up_to_date_gets_the_steps_and_the_check(api, has_disks):
     lab = OnLinstor(api)

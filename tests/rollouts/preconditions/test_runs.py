@@ -83,6 +83,7 @@ def test_unfinished_minor_upgrade_can_be_undone(replaced):
     assert len(lab.removed) == 2 * replaced
 
 
+@pytest.mark.sample(0)
 def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plane_cannot():
     lab = Probing()
     upgrade(lab, "v1.36.0")
@@ -217,6 +218,7 @@ def test_no_hook_runs_while_a_machine_template_is_missing():
     assert lab.calls[0].started >= 600
 
 
+@pytest.mark.sample(0)
 def test_next_before_machine_hook_waits_while_the_pools_machine_template_is_missing():
     lab = ProbingWithHooks("w", workers={"w": 2})
     lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
@@ -266,7 +268,7 @@ def test_missing_template_is_notified_once_within_minutes(wait):
     assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_missing(pool):
     lab, alerts = misspelt(pool), []
@@ -278,6 +280,7 @@ def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_
     assert any("[missing-template]" in each.text for each in lab.urgent)
 
 
+@pytest.mark.sample(0)
 def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a_missing_template():
     lab, yielded = misspelt(), []
     lab.schedule_when(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))

@@ -120,6 +120,7 @@ def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait)
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(0)
 def test_alert_is_raised_if_a_down_machine_still_blocks_the_rollout_after_the_maintenance_window_opens():
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
@@ -312,6 +313,7 @@ def test_resuming_a_manually_suspended_run_is_not_an_approval_even_if_its_pod_wa
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
+@pytest.mark.sample(0)
 def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension_has_ended():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
@@ -337,7 +339,7 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
 
 
 @both_waits
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
 def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
     lab = Watched("w")
@@ -360,7 +362,7 @@ def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     assert (lab.permitted, len(lab.pages("--repair"))) == ([], 1)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @both_waits
 def test_dead_worker_is_replaced_first_once_the_wait_is_over(wait):
     lab = Watched("w")
@@ -393,6 +395,7 @@ def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(0)
 def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_clusters_roll_out_first():
     lab = Watched("w")
     lab.check(lambda: lab.seconds > 2 * HOUR)

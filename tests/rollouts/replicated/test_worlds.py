@@ -206,7 +206,7 @@ def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("flaw", BAD_SPECS)
 @pytest.mark.parametrize("pool", ["cp", "a"])
 def test_revert_of_a_bad_commit_to_both_scopes_converges(pool: str, flaw: str) -> None:

@@ -78,6 +78,7 @@ def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guar
     world.run("--acknowledge").succeeded()
 
 
+@pytest.mark.sample(0)
 def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     world = Outage({"a": 2}, deletion_order="Oldest")
     world.cluster.check(lambda: len(world.removed) != 2)

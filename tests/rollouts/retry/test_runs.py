@@ -227,6 +227,7 @@ def test_name_ends_with_its_run():
     assert world.permitted == ["a-1"]
 
 
+@pytest.mark.sample(0)
 def test_second_bad_successor_needs_its_own_name_and_keeps_all_pending_hooks():
     world = stalled("cp", hooks=True)
     world.git.commit("cp", bad=("cp", NO_STORAGE))

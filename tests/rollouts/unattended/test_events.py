@@ -223,6 +223,7 @@ def test_an_expiring_credential_is_announced_daily(install):
     assert len(site.notices) == 3
 
 
+@pytest.mark.sample(0)
 def test_lost_access_to_the_workload_cluster(install):
     site = install(pollInterval="2m")
     site.is_connected = False

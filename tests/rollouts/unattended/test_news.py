@@ -197,7 +197,7 @@ def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
     assert True in urgencies(sent_within(site, PASS))
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("name", ["w-1", "cp-4"])
 def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judged, name):
     site = awaiting_approval(judged)
@@ -210,6 +210,7 @@ def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judge
     assert not sent_within(site, 2 * HOUR)
 
 
+@pytest.mark.sample(0)
 def test_a_replacement_that_ends_by_itself_is_no_second_cause(judged):
     site = awaiting_approval(judged)
     site.live(HOUR + PASS)

@@ -136,6 +136,7 @@ def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
     assert (text.count("was stopped"), text.count("capi-rollout submit"), text.count("is held: no run")) == (1, 1, 0)
 
 
+@pytest.mark.sample(0)
 def test_backstop_leads_with_one_short_sentence(install):
     site = stopped_between_machines(install)
     site.phone.clear()

@@ -37,6 +37,7 @@ def test_revert_and_submit_replace_the_broken_successor(install, pool):
     assert (settle(site).exit, site.removed, pages(site, since)) == (0, [f"{pool}-1", *site.crashing], [])
 
 
+@pytest.mark.sample(0)
 def test_revert_alone_ends_the_run_which_names_the_workload(install):
     site, run = waiting_for_a_daemon_set(install)
     site.push_revert("cp")
@@ -46,6 +47,7 @@ def test_revert_alone_ends_the_run_which_names_the_workload(install):
     assert "--after-machine" not in cli(site, "explain")
 
 
+@pytest.mark.sample(0)
 def test_queued_run_takes_over_the_wait_and_is_held_by_it(install):
     site, run = waiting_for_a_daemon_set(install)
     queued = site.submit()
@@ -107,6 +109,7 @@ def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, h
     assert ["driver" in text for text in reports] == {"crashes": [True], "works": [], "unreadable": [False]}[state]
 
 
+@pytest.mark.sample(0)
 def test_queued_run_that_is_being_stopped_ends_no_wait(install):
     site, run = waiting_for_a_daemon_set(install)
     site.submit().record.body["spec"]["shutdown"] = "Stop"  # Argo stops it only once it has the mutex

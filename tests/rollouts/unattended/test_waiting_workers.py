@@ -283,7 +283,7 @@ def test_the_revert_of_a_worker_commit_still_waits_after_a_scaling(install):
     assert workers_removed(site) == 1
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("delay", ["hold", "window", "check", "check, and no event", "check after a lost pod"])
 def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_commit_waiting(install, delay):
     site = install(windows="03:00 3h" if delay == "window" else "")

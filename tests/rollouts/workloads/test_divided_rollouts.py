@@ -95,6 +95,7 @@ def test_named_machine_can_begin_the_rollout(site):
     assert_crash_holds(site)
 
 
+@pytest.mark.sample(0)
 def test_baseline_ends_with_the_last_scope_so_that_the_next_rollout_excuses_what_is_broken(site):
     roll_out(site, scope="control-plane")
     roll_out(site, scope="workers")

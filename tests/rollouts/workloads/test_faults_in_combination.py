@@ -44,6 +44,7 @@ def test_machine_that_an_outdated_machine_set_creates_during_a_fault_is_old():
     assert "revert it" in lab.advice()
 
 
+@pytest.mark.sample(0)
 def test_turning_the_comparison_off_ends_the_hold_although_a_node_test_works_nowhere():
     lab = Stack("w", workers={"w": 2, "x": 1})
     lab.on_removal("w-1", add_app(lab).crash)
@@ -54,6 +55,7 @@ def test_turning_the_comparison_off_ends_the_hold_although_a_node_test_works_now
     lab.rerun(preconditions="").succeeded()
 
 
+@pytest.mark.sample(0)
 def test_run_that_was_queued_before_a_second_workload_broke_replaces_nothing_again():
     with unattended() as (site, app):
         other = add_app(site, "other")
@@ -71,6 +73,7 @@ def test_run_that_was_queued_before_a_second_workload_broke_replaces_nothing_aga
         assert "cp-5" in site.removed
 
 
+@pytest.mark.sample(0)
 def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
     with unattended() as (site, app):
         break_after_the_control_plane(site, app)
@@ -83,6 +86,7 @@ def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
         assert site.removed == CONTROL_PLANE
 
 
+@pytest.mark.sample(0)
 def test_commit_while_a_successor_starts_its_pods_finds_no_fault():
     lab = Stack("w", workers={"w": 3, "x": 1})
     lab.apps.add("DaemonSet", "agent", startup=2 * MINUTE)
@@ -99,6 +103,7 @@ def test_commit_while_a_successor_starts_its_pods_finds_no_fault():
     lab.assert_held(["w-1", "w-2", "w-3", "w-4"], "shop/app", "revert it")
 
 
+@pytest.mark.sample(0)
 def test_last_old_worker_that_its_machine_set_recreates_during_a_fault_is_old():
     lab, _ = held_after("w-1", "w")
     lab.stop_run()
@@ -110,6 +115,7 @@ def test_last_old_worker_that_its_machine_set_recreates_during_a_fault_is_old():
     assert "revert it" in lab.advice()
 
 
+@pytest.mark.sample(0)
 def test_commit_that_finds_no_fault_makes_machines_old_although_a_replacement_is_always_open():
     lab = Stack("w", workers={"w": 3, "x": 1, "y": 1})
     app = add_app(lab)
@@ -126,6 +132,7 @@ def test_commit_that_finds_no_fault_makes_machines_old_although_a_replacement_is
     assert [name for name in lab.removed if name != "y-1"] == ["w-1", "w-2", "w-3", "w-4"]
 
 
+@pytest.mark.sample(0)
 def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab = Stack("w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -136,7 +143,7 @@ def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab.assert_held([], "dns")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("commit", ["commit", "revert"], ids=["another commit", "the same commit"])
 def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
     lab = Stack("w", workers={"w": 2})
@@ -159,6 +166,7 @@ def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
     lab.rerun().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
     lab = Stack("cp", "w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -168,6 +176,7 @@ def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
     lab.rerun().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_what_was_accepted_for_one_pool_does_not_cover_a_later_commit_to_another():
     lab = Stack("w", workers={"w": 1})
     lab.apps.fail_test("dns", everywhere)

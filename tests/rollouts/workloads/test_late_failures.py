@@ -136,6 +136,7 @@ def test_control_plane_successor_holds_the_workers_of_a_later_run():
     assert lab.removed == ["cp-1", "cp-2", "cp-3"]
 
 
+@pytest.mark.sample(0)
 def test_static_pod_that_disappears_holds():
     lab = Restarting("cp", static=True)
     lab.on_removal("cp-2", lab.absent.add, "cp-4")
@@ -143,7 +144,7 @@ def test_static_pod_that_disappears_holds():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("pool", "order"), [("cp", ""), ("w", "Oldest"), ("w", "Newest")])
 @pytest.mark.parametrize("both", [True, False])
 def test_revert_replaces_both_successors_against_their_original_baselines(pool, order, both):
@@ -160,6 +161,7 @@ def test_revert_replaces_both_successors_against_their_original_baselines(pool, 
     assert sorted(lab.baselines.values()) == sorted(first)
 
 
+@pytest.mark.sample(0)
 def test_revert_keeps_the_working_successor_while_its_own_first_one_is_broken():
     lab = broken("cp")
     del lab.lives["cp-5"]
@@ -172,6 +174,7 @@ def test_revert_keeps_the_working_successor_while_its_own_first_one_is_broken():
     assert lab.removed == ["cp-1", "cp-2", "cp-4"]
 
 
+@pytest.mark.sample(0)
 def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry():
     lab = broken()
     lab.commit("cp")
@@ -186,7 +189,7 @@ def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry
     assert lab.removed[5:] == ["w-4", "w-5", "cp-4", "cp-5", "cp-6"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_corrected_commit_still_waits(pool):
     lab = held(pool)
@@ -197,6 +200,7 @@ def test_corrected_commit_still_waits(pool):
     assert len(lab.removed) == 2
 
 
+@pytest.mark.sample(0)
 def test_printed_skips_and_the_waiver_end_the_hold():
     lab = held()
     for _ in range(2):
@@ -207,6 +211,7 @@ def test_printed_skips_and_the_waiver_end_the_hold():
     held().rerun(waive="workload/shop/driver").succeeded()
 
 
+@pytest.mark.sample(0)
 def test_record_that_is_opened_again_repeats_no_hook():
     class WithHooks(WithWorkloads, Hooked):
         pass
@@ -234,6 +239,7 @@ def test_hold_ends_once_the_container_has_recovered():
     assert "it keeps restarting" in run.logged("workload")
 
 
+@pytest.mark.sample(0)
 def test_machine_that_dies_meanwhile_is_repaired():
     lab = held()
     faults.cut_power(lab, "w-3")
@@ -241,6 +247,7 @@ def test_machine_that_dies_meanwhile_is_repaired():
     assert lab.removed == ["w-1", "w-2", "w-3"]
 
 
+@pytest.mark.sample(0)
 def test_successor_that_has_gone_is_forgotten():
     lab = Restarting("w")
     lab.run().succeeded()
@@ -253,6 +260,7 @@ def test_successor_that_has_gone_is_forgotten():
     assert lab.baselines == {"cp-5": "cp-2", "cp-6": "cp-3"}
 
 
+@pytest.mark.sample(0)
 def test_unreadable_successor_holds():
     lab = Restarting("w")
     lab.run(until=lambda: lab.passed)
@@ -265,6 +273,7 @@ def test_unreadable_successor_holds():
     assert lab.removed == removed
 
 
+@pytest.mark.sample(0)
 def test_restarts_at_startup_and_one_later_add_no_wait():
     def duration(lab, lives):
         lab.startup_restarts = 4
@@ -276,7 +285,7 @@ def test_restarts_at_startup_and_one_later_add_no_wait():
     assert duration(Restarting("cp", "w"), [MINUTE]) == duration(Restarting("cp", "w"), [])
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("pause", "removed"), [(MINUTE, 3), (20 * MINUTE, 6)])
 def test_successors_of_a_finished_rollout_hold_another_one_for_a_while(pause, removed, monkeypatch):
     monkeypatch.setattr(passed, "WATCH_AFTER_ROLLOUT", timedelta(minutes=15))

@@ -51,6 +51,7 @@ def test_hold_ends_with_the_instance_or_its_claim_and_returns_for_the_next(resol
     assert "shop/db-2" in lab.explain(run)
 
 
+@pytest.mark.sample(0)
 def test_revert_costs_no_further_instance():
     lab = held()
     lab.stop_run()

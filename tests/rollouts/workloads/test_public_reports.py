@@ -75,6 +75,7 @@ def test_new_token_issuer_that_crashes_pods_on_other_nodes_costs_one_machine():
     assert "Deployment shop/web" in lab.advice()
 
 
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("replicas", [deep(1), 2, deep(5)])
 def test_application_that_is_killed_after_a_minute_costs_at_most_two_more_machines(replicas):
     lab = upgraded("w")

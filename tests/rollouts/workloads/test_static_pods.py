@@ -78,6 +78,7 @@ def test_bad_release_costs_one_machine_and_its_revert_finishes(options):
     assert lab.removed == ["cp-1", "cp-4"]
 
 
+@pytest.mark.sample(0)
 def test_successor_of_a_dead_machine_needs_the_components_of_its_peers():
     lab = held_without_a_baseline()
     advice = lab.explain(lab.runs[0])
@@ -87,6 +88,7 @@ def test_successor_of_a_dead_machine_needs_the_components_of_its_peers():
     assert lab.removed == list(OLD)
 
 
+@pytest.mark.sample(0)
 def test_revert_finishes_without_a_baseline():
     lab = held_without_a_baseline()
     lab.stop_run()
@@ -96,7 +98,7 @@ def test_revert_finishes_without_a_baseline():
     assert lab.removed == ["cp-1", "cp-4"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("hold", [held, held_without_a_baseline])
 def test_skip_accepts_the_loss_on_one_machine(hold):
     lab = hold()
@@ -119,6 +121,7 @@ def test_component_that_no_node_runs_is_not_required():
     lab.run().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_printed_waiver_lets_a_commit_remove_a_static_pod():
     lab = held(broken=("haproxy",))
     lab.bad_nodes |= {"cp-5", "cp-6"}
@@ -128,6 +131,7 @@ def test_printed_waiver_lets_a_commit_remove_a_static_pod():
     assert lab.removed == list(OLD)
 
 
+@pytest.mark.sample(0)
 def test_unreachable_api_server_leads_to_the_revert():
     lab = held()
     lab.readable = False

@@ -102,7 +102,7 @@ def test_cluster_that_cannot_be_read_holds():
     lab.assert_held(["w-1"], "timed out")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("life", "removed"), [(15 * MINUTE, ["w-1", "w-2"]), (FLAPPING, ["w-1"])])
 def test_crashing_is_judged_against_how_the_workload_behaved_before(life, removed):
     lab, app = bystander(life=lambda _: 15 * MINUTE)
@@ -124,7 +124,7 @@ def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nod
 # How long it lasts
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @each_failure
 def test_hold_lasts_across_a_stop_and_a_new_commit(life):
     lab, _ = held(life=life)
@@ -135,7 +135,7 @@ def test_hold_lasts_across_a_stop_and_a_new_commit(life):
 
 
 @each_failure
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("lost_at", [11, BOOT + 2 * MINUTE])
 def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab, _ = broken(life=life)
@@ -156,6 +156,7 @@ def test_workload_that_breaks_between_two_runs_holds_the_second(life):
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_hold_lasts_across_a_continuation_and_pages():
     lab = Unattended()
     try:
@@ -202,6 +203,7 @@ def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab.rerun().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_fault_at_the_last_machine_holds_the_success_across_a_stop():
     lab = held_at_the_end(DEAD)
     lab.rerun(3 * MINUTE)
@@ -226,7 +228,7 @@ def test_fault_at_the_last_control_plane_machine_holds_the_workers():
 # What holds nothing
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("remedy", [lambda app: app.delete(), lambda app: app.scale(0)], ids=["deleted", "zero"])
 def test_hold_ends_if_the_workload_is_deleted_or_wants_no_pods(remedy):
     lab, app = broken()
@@ -256,6 +258,7 @@ def test_scaling_excuses_nothing(sizes):
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_workload_that_is_scaled_to_zero_for_one_permit_holds_the_next():
     lab, app = broken(workers=3)
     lab.after(A_WHILE, app.scale, 0)
@@ -366,6 +369,7 @@ def test_new_template_between_two_runs_excuses_nothing():
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_new_template_that_worked_excuses_no_later_break():
     lab, app = bystander(workers=3)
     meanwhile(lab, 10, app.deploy)
@@ -375,7 +379,7 @@ def test_new_template_that_worked_excuses_no_later_break():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @each_failure
 def test_new_template_that_cures_the_workload_ends_the_hold(life):
     lab, app = bystander()
@@ -388,7 +392,7 @@ def test_new_template_that_cures_the_workload_ends_the_hold(life):
 # Ways out
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("waiver", ["workload/shop/app", "workload/shop/*"])
 def test_waiver_ends_the_hold(waiver):
     lab, _ = held()
@@ -398,7 +402,7 @@ def test_waiver_ends_the_hold(waiver):
     lab.rerun(waive=waiver).succeeded()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @each_failure
 def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab, _ = held(life=life, workers=3)
@@ -415,6 +419,7 @@ def test_skip_reaches_the_active_run():
     assert lab.removed_at("w-2") > A_WHILE
 
 
+@pytest.mark.sample(0)
 def test_skip_accepts_nothing_that_breaks_later():
     lab, _ = broken(workers=3)
     other = lab.apps.add("Deployment", "other", selector={POOL: "x"})
@@ -424,6 +429,7 @@ def test_skip_accepts_nothing_that_breaks_later():
     lab.assert_held(["w-1", "w-2"], "shop/other")
 
 
+@pytest.mark.sample(0)
 def test_skip_ends_with_its_rollout():
     lab, app = held()
     lab.skip_as_advised()
@@ -440,7 +446,7 @@ def heal_without_upgraded_nodes(lab, app):
     lab.schedule_when(lambda: not any(host.is_upgraded for host in lab.apps.nodes), app.heal)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("count", [1, deep(2), 3])
 def test_revert_finishes_however_many_machines_were_replaced(pool, count):
@@ -465,6 +471,7 @@ def test_revert_of_one_pool_frees_no_machine_of_another():
     lab.assert_held(["cp-1", "cp-4"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_machine_that_dies_during_the_hold_is_repaired_and_no_other():
     lab, _ = held(workers=3)
     faults.cut_power(lab, "w-3")

@@ -31,7 +31,7 @@ def listed() -> dict[str, dict]:
     return {row["name"]: row for row in json.loads(output.getvalue())}
 
 
-@pytest.mark.sample(7)
+@pytest.mark.sample(10)
 @pytest.mark.parametrize("name", scenario_names())
 def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     rehearsal, row = by_default(name), listed()[name]
@@ -41,6 +41,7 @@ def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     assert ("enforce: false" in render_summary(rehearsal)) == (name in WATCH_MODE)
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("rule", FAULTS_BY_RULE)
 def test_rehearsal_of_a_rule_shows_that_rule(rule: str) -> None:
     name = FAULTS_BY_RULE[rule].name
