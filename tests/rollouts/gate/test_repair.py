@@ -290,6 +290,7 @@ def test_rollout_succeeds_if_the_fix_for_a_broken_commit_also_changes_the_replic
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(0)
 def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollout_order():
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})
     faults.not_ready(cluster, "b-2")

@@ -182,6 +182,7 @@ def test_a_stop_after_a_withdrawal_warns_that_the_before_hooks_have_run():
     assert "nothing undoes their work" in run.log + run.sentence
 
 
+@pytest.mark.sample(0)
 def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that_it_replaced():
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
 

@@ -153,7 +153,7 @@ def test_after_machine_runs_once_while_the_admission_policy_is_unbound():
     assert len(lab.called(AFTER, "w-1")) == 1
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_departure_has_its_own_hooks_if_the_pod_dies_between_random_pairs_of_writes(seed):
     random = Random(seed)

@@ -81,7 +81,7 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
 
 
 @both_pools
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
 def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
@@ -124,7 +124,7 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
     assert seen == [(None, True)]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @both_pools
 def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_the_hook(pool, monkeypatch):
     lab, usual = Hooked(pool), machine_status.machine_conditions
@@ -139,7 +139,7 @@ def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_t
     lab.run().succeeded()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @both_pools
 def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_conditions(pool):
     lab, name = Hooked(pool), f"{pool}-4"
@@ -154,7 +154,7 @@ def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_condi
     assert lab.grants[1].at > lab.called(AFTER)[0].ended + 60
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
 def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has_ended(wait):
     lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})
@@ -190,6 +190,7 @@ def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     assert {each.phase for each in run.rounds} == {"Succeeded"}
 
 
+@pytest.mark.sample(0)
 def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configured():
     lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
     lab.plan("w-4", ready=100)
@@ -197,7 +198,7 @@ def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configu
     assert (lab.most_records, lab.judge.peak) == (1, 1)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
 def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")
@@ -283,7 +284,7 @@ def test_before_machine_hook_result_that_is_too_large_is_not_passed_to_the_after
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["", ""]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("when", ["between runs", "during the hook"])
 def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_finished(when):
     lab = Hooked("w", workers={"w": 2})
@@ -299,7 +300,7 @@ def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_f
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_hook_running_for_55_minutes_sends_urgent_notification(phase):
     lab = Hooked("w", workers={"w": 1})

@@ -84,7 +84,7 @@ def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of
     assert lab.called(BEFORE, "cp-4")
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     lab = Counted("w", workers={"w": 2, "z": 1}, hooks={"workers/w": BOTH, "workers/z": {phase: ["added"]}})

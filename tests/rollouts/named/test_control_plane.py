@@ -343,6 +343,7 @@ def test_successor_that_never_joins_can_be_replaced_in_its_turn():
     assert members(cluster) == ["cp-1", "cp-3", "cp-5"]
 
 
+@pytest.mark.sample(0)
 def test_run_for_a_dead_machine_awaits_the_member_although_it_awaits_no_workload():
     cluster = Kubelets()
     cluster.without_static_pods = {"cp-4"}

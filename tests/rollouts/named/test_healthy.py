@@ -119,7 +119,7 @@ def test_preconditions_concern_the_template_that_the_successor_gets(is_outdated:
     assert (lab.removed, bool(run.logged("missing-template"))) == (removed, not removed)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("pending", [(), ("w",)])
 def test_successor_must_pass_the_node_test(pending: tuple[str, ...]) -> None:
     lab = Stack(*pending, workers={"w": 2})

@@ -97,6 +97,7 @@ def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_and_its_h
     assert len(rollout.grants) == fits
 
 
+@pytest.mark.sample(0)
 def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_plane_rollout() -> None:
     """Check that a resumed run does not repeat the control plane's health checks, which would use up each maintenance
     window before any worker is replaced.
@@ -108,7 +109,7 @@ def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_p
     assert rollout.grants[-1].at - resumed < 200
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("lasts", "count"), [(120, 0), (500, 1)])
 def test_check_that_cannot_be_read_pages_after_the_progress_timeout(lasts: int, count: int) -> None:
     rollout = Rollout(replace(SMALL, stable_for=60, events=(Event("check errors", 1, 5, lasts=lasts),)))

@@ -59,6 +59,7 @@ def test_upgrade_that_skips_a_minor_version_succeeds_if_the_user_waives_that_pre
     lab.run(waive="minor-skip").succeeded()
 
 
+@pytest.mark.sample(0)
 def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_is_fixed():
     lab = Probing()
     upgrade(lab, "v1.36.0")
@@ -113,7 +114,7 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     assert len(lab.removed) == (3 if pool == "cp" else 6)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @MISSPELT
 def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     lab = misspelt(pool, kind)
@@ -144,7 +145,7 @@ def test_run_waits_until_rbac_allows_it_to_list_templates():
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
 def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreated(pool, moment):
@@ -183,6 +184,7 @@ def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of
     assert "not checked" in run.logged("missing-template")
 
 
+@pytest.mark.sample(0)
 def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
     lab = misspelt("x", workers={"w": 3, "x": 1})
     lab.commit("w")
@@ -242,6 +244,7 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
     assert untouched(lab) is True
 
 
+@pytest.mark.sample(0)
 def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     lab, asked = misspelt(), []
     lab.at(900, lambda: lab.create_template("typo"))

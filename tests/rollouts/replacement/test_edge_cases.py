@@ -189,6 +189,7 @@ def test_no_urgent_notification_after_late_approval():
 
 
 @pytest.mark.thorough
+@pytest.mark.sample(0)
 def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_closed():
     lab, alert = Lab("w"), []
     lab.check(lambda: not any(lab.seconds < each.at + 300 for each in lab.judge.removals.values()))

@@ -187,6 +187,7 @@ def test_worker_commit_spares_a_control_plane_that_waits_in_the_workers_step():
     assert_only_the_control_plane_rolled(lab)
 
 
+@pytest.mark.sample(0)
 def test_worker_commit_spares_a_control_plane_that_waits_for_approval():
     lab = Watched("cp")
     lab.at(600, lambda: lab.commit("w"))
@@ -289,7 +290,7 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     assert "stopped while it was suspended" in result.sentence
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
 def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_up_the_run_deadline(wait):
     lab = Watched("w")
@@ -354,6 +355,7 @@ def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, d
     assert page.text.index("capi-rollout stop") < page.text.index("--repair")
 
 
+@pytest.mark.sample(0)
 def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     lab = Watched("w")
     lab.break_node("w-2")

@@ -94,7 +94,7 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @GUARDS
 def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     world = stalled(**guard)

@@ -144,6 +144,7 @@ def test_retry_waits_for_a_window():
     assert run.logged("window")
 
 
+@pytest.mark.sample(0)
 def test_retry_waits_for_an_approval():
     world = reverted()
     world.install(canary=json.dumps({"": {"beforeWorkers": True}}))
@@ -183,6 +184,7 @@ def test_retry_goes_before_the_control_plane():
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
 
 
+@pytest.mark.sample(0)
 def test_retry_after_a_stop_leaves_the_control_plane_to_the_next_submit():
     world = reverted()
     correct(world, "cp")
@@ -199,7 +201,7 @@ def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @POOLS
 def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_recorded(pool, successor):
     world = reverted(pool, hooks=True)
@@ -251,6 +253,7 @@ def test_machine_that_was_updated_in_place_is_updated_again_only_by_name(guard):
     assert [(each.machines, each.in_place) for each in world.history.departures] == [(("cp-1",), True)] * 2
 
 
+@pytest.mark.sample(0)
 def test_successor_that_was_taken_down_still_waits_for_a_window():
     world = stalled()
     correct(world, "a")

@@ -78,7 +78,7 @@ def test_a_worker_commit(install, starts):
 
 
 @BOTH
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("windows", ["", "mon 00:30 6h"])
 def test_a_worker_commit_during_a_run(install, starts, windows):
     site = install(starts, windows=windows)

@@ -94,6 +94,7 @@ def test_a_machine_that_flaps_causes_three_messages_a_day_and_the_last_is_the_wo
     assert "all machines are available again" in site.messages[-1].text
 
 
+@pytest.mark.sample(0)
 def test_what_the_failed_run_has_reported_is_no_news(judged):
     site = judged()
     site.push("cp", boots=False)

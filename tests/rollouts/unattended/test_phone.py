@@ -146,6 +146,7 @@ def test_notifications_as_ntfy_gets_them(install):
     assert "\n".join(sections) == GOLDEN.read_text()
 
 
+@pytest.mark.sample(0)
 def test_last_message_counts_across_scopes_pods_and_a_suspension(install):
     site = install(kind=WithAPhone, **APPROVAL)
     site.push("cp", "w")

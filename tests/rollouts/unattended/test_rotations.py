@@ -197,6 +197,7 @@ def test_a_hold_delays_it(kubeadm_site):
     assert site.removed == CP
 
 
+@pytest.mark.sample(0)
 def test_a_dead_member_delays_it(kubeadm_site):
     site = kubeadm_site(kind=JudgedInstallation)
     site.fail("cp-3")

@@ -70,6 +70,7 @@ def test_last_machine_makes_way_too(install, wait):
     assert (run.exit, site.active) == (3, queued)
 
 
+@pytest.mark.sample(0)
 def test_automatic_run_in_the_queue_ends_no_wait(install):
     site, run = waiting_for_a_daemon_set(install, "w")
     site.push("cp")

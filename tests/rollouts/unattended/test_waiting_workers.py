@@ -56,7 +56,7 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
     assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
 def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):
@@ -74,6 +74,7 @@ def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for
     assert (pages(site, since), workers_removed(site)) == ([], 0)
 
 
+@pytest.mark.sample(0)
 def test_the_waiting_commit_is_announced_and_the_printed_command_rolls_it_out(install):
     site = install()
     site.push("w")
@@ -135,6 +136,7 @@ def test_an_exempt_control_plane_may_have_finished_before_the_run_looks(install,
     assert workers_removed(site) == 2
 
 
+@pytest.mark.sample(0)
 def test_a_combined_commit_whose_control_plane_an_earlier_run_has_followed_takes_the_workers(install):
     site = install()
     site.push("cp")
@@ -174,6 +176,7 @@ def test_a_continuation_leaves_a_worker_commit_that_follows_its_preflight(instal
     assert (workers_removed(site), run.exit) == (0, 3)
 
 
+@pytest.mark.sample(0)
 def test_an_interrupted_scaling_is_continued_without_the_workers(install):
     site = install()
     site.push_replicas("cp", 5)

@@ -37,6 +37,7 @@ def test_healthy_workloads_hold_nothing_and_page_nobody():
     assert lab.records == []
 
 
+@pytest.mark.sample(0)
 def test_page_names_the_workload_its_pod_the_node_and_the_reason():
     lab = held(stuckAfter="4m")
     (page,) = lab.urgent

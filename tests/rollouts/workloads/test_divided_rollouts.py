@@ -90,6 +90,7 @@ def test_application_that_breaks_after_the_control_plane_holds_the_workers(site,
     assert permit_edits.status(site)["workloads"]["readAt"] == began_at
 
 
+@pytest.mark.sample(0)
 def test_named_machine_can_begin_the_rollout(site):
     roll_out(site, replaceMachine="w-1")
     assert_crash_holds(site)

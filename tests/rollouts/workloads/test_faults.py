@@ -316,7 +316,7 @@ def test_workload_without_pods_at_the_first_survey_is_watched_once_it_works():
     broken_at_the_second_machine(lab, app)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("replicas", "is_held"), [(1, True), (0, False)])
 def test_new_workload_is_watched_only_once_a_survey_has_seen_it_work(replicas, is_held):
     lab = Stack("w", workers={"w": 3, "x": 1})
@@ -331,6 +331,7 @@ def test_new_workload_is_watched_only_once_a_survey_has_seen_it_work(replicas, i
     assert ("w-3" not in lab.removed) is is_held
 
 
+@pytest.mark.sample(0)
 def test_repair_run_that_leaves_nothing_to_do_ends_the_baseline():
     with unattended() as (site, _):
         site.push("w", boots=False)

@@ -115,7 +115,7 @@ def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool,
             assert part in advice
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("stop_after", [1, 250])
 def test_stop_forgets_nothing(stop_after):
     lab = broken()
@@ -225,12 +225,14 @@ def test_record_that_is_opened_again_repeats_no_hook():
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2", "w-3"]
 
 
+@pytest.mark.sample(0)
 def test_deleted_daemon_set_holds_nothing():
     lab = held()
     lab.has_daemon_set = False
     lab.rerun().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_hold_ends_once_the_container_has_recovered():
     lab = broken()
     lab.lives = {"w-4": [MINUTE] * 3}

@@ -75,7 +75,7 @@ def test_restore_that_renews_every_machines_age_lifts_no_hold():
     assert lab.removed == ["cp-1"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize(("ready_seconds", "is_held"), [(150, True), (240, False)])
 def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     lab = WithApplication("cp")
@@ -117,6 +117,7 @@ def test_machine_is_not_held_by_its_own_drain_after_a_delay():
     lab.run(45 * MINUTE, workersTimeout="3h").succeeded()
 
 
+@pytest.mark.sample(0)
 def test_worker_that_awaits_the_upgrade_is_named_as_a_cycle():
     lab = WithApplication(workers={"w": 2})
     for pool in ("cp", "w"):

@@ -115,6 +115,7 @@ def test_component_that_was_broken_on_the_old_node_is_still_required():
     assert lab.removed == ["cp-1"]
 
 
+@pytest.mark.sample(0)
 def test_component_that_no_node_runs_is_not_required():
     lab = WithStaticPods("cp", broken=("kube-scheduler",))
     lab.bad_nodes = {f"cp-{number}" for number in range(1, 7)}

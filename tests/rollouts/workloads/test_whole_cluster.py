@@ -58,6 +58,7 @@ def test_workload_that_breaks_holds_the_next_machine(kind, life):
     assert f"{kind} shop/app" in lab.advice()
 
 
+@pytest.mark.sample(0)
 def test_workload_whose_pods_cannot_start_holds():
     lab, app = bystander()
     meanwhile(lab, 10, app.stick)
@@ -66,6 +67,7 @@ def test_workload_whose_pods_cannot_start_holds():
     lab.assert_held(["w-1"], "shop/app", "ContainerCreating")
 
 
+@pytest.mark.sample(0)
 def test_workload_with_one_working_pod_holds_nothing():
     lab, app = bystander()
     meanwhile(lab, 10, app.stick)
@@ -112,6 +114,7 @@ def test_crashing_is_judged_against_how_the_workload_behaved_before(life, remove
     assert lab.removed == removed
 
 
+@pytest.mark.sample(0)
 def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nodes():
     lab = Stack("w")
     lab.apps.add("DaemonSet", "agent", life=lambda pod: MINUTE if on_upgraded_nodes(pod) else 15 * MINUTE)
@@ -177,6 +180,7 @@ def test_hold_lasts_across_a_continuation_and_pages():
         lab.end_processes()
 
 
+@pytest.mark.sample(0)
 def test_workload_that_breaks_between_two_rollouts_holds_nothing():
     lab, app = bystander()
     lab.run().succeeded()
@@ -195,7 +199,7 @@ def held_at_the_end(life):
     return lab
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @each_failure
 def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab = held_at_the_end(life)
@@ -218,6 +222,7 @@ def test_fault_at_the_last_machine_holds_the_success_across_a_lost_pod():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_fault_at_the_last_control_plane_machine_holds_the_workers():
     lab, app = bystander(pools=("cp", "w"))
     lab.on_removal("cp-3", app.crash)
@@ -325,7 +330,7 @@ def test_excuse_lasts_across_a_stop():
 
 
 @each_failure
-@pytest.mark.sample(1)
+@pytest.mark.sample(0)
 @pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
 @pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
@@ -335,6 +340,7 @@ def test_rollout_restart_lifts_no_hold(kind, at, life):
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_second_rollout_restart_while_the_new_pod_is_ready_lifts_no_hold():
     lab, app = broken(life=FLAPPING)
     meanwhile(lab, 3 * MINUTE, app.rollout_restart)
@@ -358,6 +364,7 @@ def test_new_template_after_the_break_excuses_nothing(life):
     lab.assert_held(["w-1"], "shop/app")
 
 
+@pytest.mark.sample(0)
 def test_new_template_between_two_runs_excuses_nothing():
     lab, app = bystander(recreates=True)
     lab.run(MINUTE)
@@ -412,6 +419,7 @@ def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab.rerun().succeeded()
 
 
+@pytest.mark.sample(0)
 def test_skip_reaches_the_active_run():
     lab, _ = broken()
     lab.after(A_WHILE, lab.skip_as_advised)

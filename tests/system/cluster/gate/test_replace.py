@@ -53,6 +53,7 @@ def assert_replaced(lab: Lab, command: subprocess.Popen[str], run: Run, machine:
     assert told == [("beforeMachine", machine), ("afterMachine", machine)]
 
 
+@pytest.mark.deep
 def test_only_the_named_machine_goes_and_only_with_a_passing_check_and_a_live_command(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 2}, settings=hooks("beforeMachine", "afterMachine") | CHECKED)
     worker, member = lab.machines(WEB)[1], lab.machines(CP)[1]  # not the oldest, which a controller would choose
@@ -87,7 +88,6 @@ def is_etcd_healthy(lab: Lab) -> bool:
     return conditions["EtcdClusterHealthyCondition"] == "True"
 
 
-@pytest.mark.deep
 def test_ready_machine_with_a_dead_etcd_member_is_replaced(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 1})
     broken = lab.machines(CP)[1]

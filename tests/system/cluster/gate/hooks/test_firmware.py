@@ -27,6 +27,7 @@ def state(value: str) -> str:
     )
 
 
+@pytest.mark.deep
 def test_workflow_names_a_missing_kubeconfig_and_then_waits_for_a_failing_check(
     management: Management, tmp_path: Path
 ) -> None:

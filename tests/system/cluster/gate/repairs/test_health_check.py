@@ -104,6 +104,7 @@ def type_in(lab: Lab, command: str) -> Run:
     return Run(lab.management, done.stdout.split()[0].partition("/")[2], lab.namespace)
 
 
+@pytest.mark.deep
 def test_dead_worker_is_replaced_unattended_although_its_storage_is_unhealthy(
     management: Management, new_lab: NewLab
 ) -> None:
