@@ -53,7 +53,6 @@ def test_failed_hook_ends_a_repair_run_after_the_empty_workers_and_the_retry_fol
     world.run("-p repairMachines=a-3").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_failed_hook_holds_a_named_worker_with_data_until_it_succeeds():
     world = beside_empty_workers()
     world.git.commit("c")

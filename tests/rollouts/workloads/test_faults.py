@@ -242,7 +242,6 @@ def test_automatic_run_continues_by_itself_once_the_fault_is_over():
         assert site.converged
 
 
-@pytest.mark.sample(0)
 def test_automatic_run_keeps_a_successor_that_does_not_fail():
     with unattended() as (site, app):
         site.on_removal("cp-1", app.crash)

@@ -136,7 +136,6 @@ def test_control_plane_successor_holds_the_workers_of_a_later_run():
     assert lab.removed == ["cp-1", "cp-2", "cp-3"]
 
 
-@pytest.mark.sample(0)
 def test_static_pod_that_disappears_holds():
     lab = Restarting("cp", static=True)
     lab.on_removal("cp-2", lab.absent.add, "cp-4")
@@ -262,7 +261,6 @@ def test_successor_that_has_gone_is_forgotten():
     assert lab.baselines == {"cp-5": "cp-2", "cp-6": "cp-3"}
 
 
-@pytest.mark.sample(0)
 def test_unreadable_successor_holds():
     lab = Restarting("w")
     lab.run(until=lambda: lab.passed)

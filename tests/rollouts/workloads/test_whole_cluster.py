@@ -58,7 +58,6 @@ def test_workload_that_breaks_holds_the_next_machine(kind, life):
     assert f"{kind} shop/app" in lab.advice()
 
 
-@pytest.mark.sample(0)
 def test_workload_whose_pods_cannot_start_holds():
     lab, app = bystander()
     meanwhile(lab, 10, app.stick)
@@ -159,7 +158,6 @@ def test_workload_that_breaks_between_two_runs_holds_the_second(life):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_hold_lasts_across_a_continuation_and_pages():
     lab = Unattended()
     try:
@@ -222,7 +220,6 @@ def test_fault_at_the_last_machine_holds_the_success_across_a_lost_pod():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_fault_at_the_last_control_plane_machine_holds_the_workers():
     lab, app = bystander(pools=("cp", "w"))
     lab.on_removal("cp-3", app.crash)
@@ -479,7 +476,6 @@ def test_revert_of_one_pool_frees_no_machine_of_another():
     lab.assert_held(["cp-1", "cp-4"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_machine_that_dies_during_the_hold_is_repaired_and_no_other():
     lab, _ = held(workers=3)
     faults.cut_power(lab, "w-3")
