@@ -20,24 +20,23 @@ SLOW_FILE = """
     pathlib.Path("imported").touch()
     def test_slow(): pass
 """
-SAMPLED_FILE = """
+VARIANTS = """
     import pytest
-    @pytest.mark.sample({size})
-    @pytest.mark.parametrize("case", [*"abcde", pytest.param("z", marks=pytest.mark.deep)])
+    pytestmark = pytest.mark.thorough
+    @pytest.mark.parametrize("case", [*"abc", pytest.param("z", marks=pytest.mark.deep)])
     def test_variants(case): pass
 """
 
 
 @pytest.fixture
 def project(pytester, pytestconfig):
-    markers = "\n thorough\n cluster\n deep\n sample"
+    markers = "\n thorough\n cluster\n deep"
     pytester.makeini(f"[pytest]\ntestpaths = own\npythonpath = {pytestconfig.rootpath}\nmarkers ={markers}")
     pytester.makeconftest('pytest_plugins = ["tests.support.selection"]')
     pytester.makepyfile(**{"own/test_mixed": TESTS, "own/test_slow": SLOW_FILE})
     return pytester
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("processes", ["0", "1"])
 def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, processes):
     result = project.runpytest_subprocess("-n", processes)
@@ -48,25 +47,22 @@ def test_summary_counts_the_tests_and_the_files_that_did_not_run(project, proces
     assert not (project.path / "imported").exists()
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("argument", "passed"), [("--thorough", 3), ("own/test_slow.py", 1)])
 def test_excluded_file_runs_with_its_switch_or_when_it_is_named(project, argument, passed):
     assert project.runpytest_subprocess(argument).parseoutcomes()["passed"] == passed
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("size", "arguments", "cases"),
+    ("arguments", "cases"),
     [
-        (3, ["--cluster"], "ace"),
-        (1, ["--cluster"], "a"),
-        (0, ["--cluster"], ""),
-        (9, ["--cluster"], "abcde"),
-        (3, ["--thorough"], "abcde"),
-        (3, ["--cluster", "--deep"], "abcdez"),
+        ([], ""),
+        (["--thorough"], "abc"),
+        (["--cluster"], "abc"),
+        (["--deep"], "abcz"),
+        (["own/test_variants.py::test_variants[z]"], "z"),
     ],
 )
-def test_only_the_selection_of_ci_is_sampled(project, size, arguments, cases):
-    project.makepyfile(**{"own/test_sampled": SAMPLED_FILE.format(size=size)})
+def test_ci_runs_every_case_that_is_not_deep(project, arguments, cases):
+    project.makepyfile(**{"own/test_variants": VARIANTS})
     result = project.runpytest_subprocess("--collect-only", "-q", *arguments)
     assert "".join(line[-2] for line in result.outlines if "test_variants[" in line) == cases

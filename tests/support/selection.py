@@ -1,7 +1,7 @@
 """A pytest plugin that selects tests by the switches of scripts/test, and reports what did not run."""
 
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +12,8 @@ SWITCHES = {
     "kind": "need Docker and kind",
     "nodes": "need real nodes in Docker",
     "gitops": "need Argo CD or Flux",
-    "deep": "are long profiles, rare scenarios or variants",
     "cluster": "need the test cluster or its programs",
+    "deep": "are further variants of tests in CI",
     "thorough": "are slow: whole rollouts, processes",
 }
 """The pytest markers whose tests do not run by default, each with the reason. `--<marker>` enables those tests."""
@@ -30,8 +30,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def excluded_markers(config: pytest.Config) -> list[str]:
-    """Return the markers whose tests are deselected. Both --cluster and naming a file enable the thorough tests."""
-    thorough = config.getoption("--cluster") or config.args != config.getini("testpaths")
+    """Return the markers whose tests are deselected. Naming a file, --cluster and --deep include --thorough."""
+    thorough = config.getoption("--cluster") or config.getoption("--deep") or config.args != config.getini("testpaths")
     return [each for each in SWITCHES if not (config.getoption(f"--{each}") or (each == "thorough" and thorough))]
 
 
@@ -57,26 +57,10 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return None
 
 
-def cases_outside_samples(items: list[pytest.Item]) -> set[pytest.Item]:
-    """Return the cases that `sample(n)` leaves out. It keeps n that are evenly spaced, from the first to the last."""
-    sampled_tests = defaultdict(list)
-    for item in items:
-        if (sample := item.get_closest_marker("sample")) and not item.get_closest_marker("deep"):
-            sampled_tests[item.nodeid.partition("[")[0], sample.args[0]].append(item)
-    outside = set()
-    for (_, size), cases in sampled_tests.items():
-        step = (len(cases) - 1) / max(size - 1, 1)
-        outside |= set(cases) - {cases[round(position * step)] for position in range(size)}
-    return outside
-
-
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     excluded, left_out = excluded_markers(config), {}
-    variants = cases_outside_samples(items) if config.getoption("--cluster") else ()  # only CI has a time limit
     for item in items:
         markers = {each.name for each in item.iter_markers()}
-        if item in variants:
-            markers.add("deep")
         if item.nodeid in config.args:  # a deep test runs when it is named in full
             markers.discard("deep")
         if reason := next((each for each in excluded if each in markers), None):
@@ -98,7 +82,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     tests, files = Counter(config.stash.get(DESELECTED, {})), Counter(config.stash.get(IGNORED, {}).values())
     lines = ["tests  files"] if tests or files else []
     for marker in sorted(tests | files):
-        switch = "--cluster --deep" if marker == "deep" else f"--{marker}"
+        switch = "--cluster --deep" if marker == "deep" and config.getoption("--cluster") else f"--{marker}"
         lines.append(f"{tests[marker]:>5} + {files[marker]:>4} {SWITCHES[marker]}; run: scripts/test {switch}")
     skipped = Counter(report.longrepr[2] for report in terminalreporter.stats.get("skipped", ()))
     lines += [f"{count:>5} {reason}" for reason, count in skipped.most_common()]

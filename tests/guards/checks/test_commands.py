@@ -51,7 +51,6 @@ def cluster(source: Source, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         yield installed
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("case", "result", "code", "level"),
     [

@@ -50,7 +50,6 @@ def server() -> Iterator[Paginated]:
         yield paginated
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "sizes",
     [[50 * KIB] * 60, [ETCD_LIMIT] * 7, [3 * MIB], [*[100] * 70, 6 * MIB, *[100] * 70]],

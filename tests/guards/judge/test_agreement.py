@@ -213,7 +213,6 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", [0, 1])
 def test_no_command_accepts_what_another_rejects(
     seed: int, tmp_path: Path, talosctl: Path, fired: set[tuple[str, str]]
@@ -227,7 +226,6 @@ def test_no_command_accepts_what_another_rejects(
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("command", FEEDERS)
 @pytest.mark.parametrize("rule", ["kubernetes_too_new", "pinned_component"], ids=["an error", "a warning"])
 def test_the_commits_expose_a_command_that_drops_a_rule(
@@ -276,7 +274,6 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "release", sorted(Path(__file__).parents[2].glob("compat/configs/*.json")), ids=lambda each: each.stem
 )

@@ -102,7 +102,6 @@ READERS: dict[str, tuple[Any, Any]] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", READERS)
 @given(data=st.data())
 def test_fuzzed_object_parses_or_raises_malformed_but_never_crashes(kind: str, data: st.DataObject) -> None:

@@ -60,7 +60,6 @@ def live(world, values) -> guards.Cluster:
 
 
 @EVERY_SCENARIO
-@pytest.mark.sample(25)
 @pytest.mark.parametrize("enforce", [False, True], ids=["watch", "enforce"])
 @pytest.mark.parametrize("minutes", [0.1, *(pytest.param(n, marks=pytest.mark.thorough) for n in (3, 8, 14, 30, 300))])
 @pytest.mark.thorough
@@ -86,7 +85,6 @@ def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enfor
         assert public.findings[0].text.startswith("a run would be waiting")
 
 
-@pytest.mark.sample(1)
 @EVERY_SCENARIO
 @pytest.mark.thorough
 def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unknown(name: str) -> None:
@@ -109,7 +107,6 @@ def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unkn
     assert set().union(*earlier) <= {"blind": {"G4"}}.get(name, set())
 
 
-@pytest.mark.sample(2)
 @EVERY_SCENARIO
 @pytest.mark.thorough
 def test_cluster_is_settled_after_a_run_exactly_if_that_run_succeeded(name: str) -> None:
@@ -119,7 +116,6 @@ def test_cluster_is_settled_after_a_run_exactly_if_that_run_succeeded(name: str)
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["healthy", "blind", "outage"])
 def test_wait_ends_within_a_minute_of_a_run_that_watches_the_same_rollout(name: str) -> None:
     watched, awaited = Scene(name), Scene(name)

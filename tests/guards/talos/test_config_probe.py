@@ -94,7 +94,6 @@ INVALID = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", HEALTHY)
 def test_valid_talos_configuration_passes_the_precondition(real: Path, case: str) -> None:
     assert evaluated(context(real, **HEALTHY[case])) == []
@@ -125,7 +124,6 @@ def test_control_plane_patches_are_validated_against_a_control_plane_machine_con
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("spec", "statuses"),
     [

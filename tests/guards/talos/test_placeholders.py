@@ -54,14 +54,12 @@ def levels(tool: Callable[[str], str]) -> Iterator[Callable[[list[str]], list[st
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("case", HEALTHY)
 def test_unknown_value_is_only_reported_as_not_checked(case: str, levels: Callable[[list[str]], list[str]]) -> None:
     assert levels(HEALTHY[case]) == ["not checked"]
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", FAULTY)
 def test_mistake_beside_an_unknown_value_is_refused(case: str, levels: Callable[[list[str]], list[str]]) -> None:
     assert "error" in levels(FAULTY[case])

@@ -62,7 +62,6 @@ def test_tests_of_the_page_pass_with_its_config(tmp_path, monkeypatch):
     assert passing_without_the_gate(names) == ["test_the_smoke_test_passes"]  # it claims nothing of the gate
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("path", sorted(ROOT.glob("examples/**/test_*.py")), ids=lambda path: path.name)
 def test_tests_of_an_example_pass_only_with_the_gate(path):
     names = runpy.run_path(str(path))

@@ -122,7 +122,6 @@ def test_eviction_is_repeated_until_the_budget_allows_it(lab, apps):
     assert (lab.grants[0].at > 400, apps.stopped_abruptly) == (True, [])
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("obstacle", ["disruption budget web", "still terminating", "not completed"])
 @pytest.mark.parametrize("loses_its_pod", [False, True])
 def test_pod_that_never_leaves_fails_the_run_at_the_time_limit(lab, apps, obstacle, loses_its_pod):
@@ -315,7 +314,6 @@ def test_after_terminate_explain_names_the_cordon_and_the_next_run_lifts_it(monk
     assert (apps.cordoned, apps.marked) == ([], [])
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("when", ["before the drain", "after a terminated run's cordon was lifted by hand"])
 def test_cordon_of_somebody_else_stays(lab, apps, when):
     if when != "before the drain":

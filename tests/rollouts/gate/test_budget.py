@@ -114,7 +114,6 @@ DOUBTS = {
 }
 
 
-@pytest.mark.sample(5)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(doubt, pool):

@@ -121,7 +121,6 @@ def test_page_is_repeated_with_each_reminder(monkeypatch):
     assert len(lab.pages) == 2
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("date", "seconds", "pages"), [(SOON, 600, 0), (SOON, 4000, 1), (FAR, 4000, 0)])
 def test_approval_pages_once_it_is_overdue_and_the_rotation_is_due(date, seconds, pages):
     lab = Expiring(date, "cp")

@@ -93,7 +93,6 @@ def test_watch_of_an_earlier_failure_does_not_count_for_a_new_one() -> None:
     assert cluster.grants == []
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seen_by", ["no run", "the run before", "the soaking run"])
 def test_step_does_not_shorten_a_soak(seen_by: str) -> None:
     cluster = Cluster("w", workers={"w": 2})

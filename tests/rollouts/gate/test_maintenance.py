@@ -41,7 +41,6 @@ def test_host_that_is_switched_off_while_a_run_waits_is_not_repaired(provider, p
     assert ending(f"{pool}-1") in run.log
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "name", "is_down"), [("cp", "cp-3", False), ("cp", "cp-1", True), ("w", "w-2", False), ("w", "w-2", True)]
 )

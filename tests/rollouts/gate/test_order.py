@@ -69,7 +69,6 @@ def test_run_refused_for_version_skew_does_not_block_the_next_run_once_the_skew_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("during", ["cp-1", "w-1"])
 def test_worker_template_change_during_a_run_needs_a_new_run_to_finish_the_rollout(during, killed):
@@ -104,7 +103,6 @@ def test_workers_run_is_refused_while_the_control_plane_is_outdated():
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["w-1", "w-3"])
 def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_control_plane(change, during):
@@ -121,7 +119,6 @@ def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("change", [{"config": "9"}, {"version": NEW}], ids=["config", "version"])
 @pytest.mark.parametrize("during", ["cp-2", "w-1", "w-3"])
 def test_run_with_scope_all_succeeds_if_another_control_plane_commit_arrives_during_the_rollout(during, change):

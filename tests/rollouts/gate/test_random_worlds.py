@@ -51,7 +51,6 @@ def random_rollout(random: Random) -> tuple[Cluster, dict[str, str]]:
     }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_healthy_rollout_follows_the_configured_pool_order_and_stays_within_the_unavailability_budget(seed):
     cluster, parameters = random_rollout(Random(seed))
@@ -68,7 +67,6 @@ def test_healthy_rollout_follows_the_configured_pool_order_and_stays_within_the_
     assert not run.logged("unpermitted")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_rollout_with_random_faults_and_commits_gets_no_unsafe_permit_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")

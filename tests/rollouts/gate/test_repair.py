@@ -71,7 +71,6 @@ def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_thr
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("when", ["held", "mid-run"])
 @pytest.mark.parametrize(
     ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
@@ -192,7 +191,6 @@ def corrected(pool, fix, **broken):
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("fix", ["revert", "roll-forward"])
 @pytest.mark.parametrize("stage", ["boot", "ready"])
 def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage):
@@ -241,7 +239,6 @@ def test_control_plane_machine_that_never_booted_needs_replace_even_after_the_sp
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("heals", [True, False], ids=["reboot", "delete"])
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):
@@ -290,7 +287,6 @@ def test_rollout_succeeds_if_the_fix_for_a_broken_commit_also_changes_the_replic
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollout_order():
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})
     faults.not_ready(cluster, "b-2")

@@ -41,7 +41,6 @@ def test_refused_run_says_that_the_gate_comes_first_and_the_next_one_finishes(pr
     assert cluster.converged
 
 
-@pytest.mark.sample(1)
 def test_run_that_starts_before_the_extra_machine_is_deleted_names_it_and_then_finishes(provider):
     cluster = stalled_then_gated(provider)
     cluster.change_pool_spec("cp", max_surge=0)

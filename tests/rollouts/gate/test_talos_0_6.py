@@ -23,7 +23,6 @@ def assert_safe(cluster, removed):
     assert cluster.converged
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("provider", "line"), [("talos", "0.6"), ("talos-community", "0.13")])
 def test_a_commit_is_held_and_then_replaces_one_machine_at_a_time(provider, line):
     cluster = Cluster("cp", "w", provider=provider, provider_line=line)
@@ -56,7 +55,6 @@ def test_a_commit_stays_held_through_the_upgrade_of_the_provider_and_the_same_se
     assert_safe(cluster, CP + W)
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("seconds", [0, 3, 10, 20, 30, 45, 60])
 def test_the_provider_can_be_upgraded_during_a_run(seconds):
     cluster = Cluster("cp")
@@ -108,7 +106,6 @@ def hang_leaving(cluster, name, seconds):
     cluster.schedule_when(is_marked, stall)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [1, 45, 200])
 def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hook_once(seconds):
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
@@ -182,7 +179,6 @@ def test_a_stop_after_a_withdrawal_warns_that_the_before_hooks_have_run():
     assert "nothing undoes their work" in run.log + run.sentence
 
 
-@pytest.mark.sample(0)
 def test_a_withdrawn_removal_of_a_successor_keeps_the_record_of_the_machine_that_it_replaced():
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
 

@@ -7,7 +7,6 @@ from tests.support.rollouts.harness import Cluster
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("provider", ["talos", "talos-community", "kubeadm"])
 def test_every_machine_is_replaced_under_a_permit_and_one_at_a_time(provider: str) -> None:
     cluster = Cluster("cp", "w", provider=provider)

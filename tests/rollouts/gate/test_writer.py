@@ -194,7 +194,6 @@ def test_rollout_succeeds_if_the_response_to_the_first_permit_write_is_lost(erro
     assert interrupted("RolloutPermit", 1, error, applied=True)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "kind", [pytest.param("RolloutPermit", marks=pytest.mark.thorough), pytest.param("Lease", marks=pytest.mark.deep)]
 )

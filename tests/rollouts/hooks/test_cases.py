@@ -18,7 +18,6 @@ def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("state", ["broken", "degraded"])
 def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
     lab, name = Hooked(pool), f"{pool}-3"
@@ -44,7 +43,6 @@ def test_removing_a_new_machine_that_never_became_ready_runs_no_hooks(pool, stag
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("first", ["failed", "succeeded"])
 def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_broke(pool, first):
     lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
@@ -61,7 +59,6 @@ def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_b
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["override", "delete"])
 @pytest.mark.parametrize("when", ["between runs", "while a run waits"])
 def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_before_machine_hook(pool, how, when):
@@ -162,7 +159,6 @@ def test_no_hooks_run_for_the_machines_of_an_exempt_pool():
     assert lab.order == [(START, ""), (BEFORE, "w-1"), (AFTER, "w-1"), (END, "")]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("wait", ["window", "approval", "check"])
 def test_hooks_do_not_start_while_the_run_waits_for_a_window_an_approval_or_a_check(wait):
     lab = Hooked("w", workers={"w": 1})

@@ -8,7 +8,6 @@ from tests.support.rollouts.lab import CLOSED_WINDOW
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
 @pytest.mark.parametrize("when", ["during", "following"])
@@ -29,7 +28,6 @@ def test_before_machine_hook_result_survives_a_pod_kill_right_after_the_permit_i
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["disk of w-1"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
 def test_run_that_is_stopped_during_a_hook_still_calls_the_after_rollout_hook(phase):
     lab = Hooked("w", workers={"w": 2})

@@ -63,7 +63,6 @@ def test_after_machine_is_not_used_twice_if_the_pod_dies_after_storing_an_overri
     assert len(lab.called(AFTER, "cp-1")) == len(lab.kinds("cp-1")) == 2
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("second", ["update", "removal"])
 def test_update_during_an_outage_gets_its_after_machine_although_a_second_commit_outdates_the_machine(second):
     lab = in_place()
@@ -153,7 +152,6 @@ def test_after_machine_runs_once_while_the_admission_policy_is_unbound():
     assert len(lab.called(AFTER, "w-1")) == 1
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_departure_has_its_own_hooks_if_the_pod_dies_between_random_pairs_of_writes(seed):
     random = Random(seed)

@@ -52,7 +52,6 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
     return lab, {"maxConcurrentUnavailable": random.choice("112"), "repairAfter": "10m"}
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_argo_ui_shows_exactly_one_succeeded_entry_for_each_replaced_machine(seed):
     lab, parameters = random_rollout(Random(seed))
@@ -63,7 +62,6 @@ def test_argo_ui_shows_exactly_one_succeeded_entry_for_each_replaced_machine(see
     assert len(run.rounds) <= len(outdated) + 2
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_hook_is_skipped_when_random_faults_interrupt_a_rollout_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")

@@ -44,7 +44,6 @@ def gate_waits_for_hook(lab, name, monkeypatch):
     monkeypatch.setattr(machine_status, "machine_conditions", conditions)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pool", "n"), [("w", 3), ("cp", 1)])
 def test_next_run_retries_a_failed_after_machine_hook_although_the_new_machine_is_not_ready_yet(pool, n, monkeypatch):
     lab = Hooked(pool)

@@ -38,7 +38,6 @@ def stored_waits(lab: Hooked) -> str:
     return "; ".join(each.text for each in state.run_state.waiting.waits)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("seconds", "calls"), [(480, 1), (780, 2)], ids=["8 minutes", "13 minutes"])
 @pytest.mark.parametrize("hold", ["suspend", "check", "check and a new pod", "other machine"])
 def test_before_machine_hook_runs_again_only_after_a_hold_of_more_than_ten_minutes(hold, seconds, calls):
@@ -150,7 +149,6 @@ def test_person_is_asked_after_two_repeats_and_the_printed_override_keeps_the_la
     assert lab.called(AFTER)[0].values["prepared"] == "call 3"
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("phase", "name"), [(START, "snapshot"), (BEFORE, "prepare")])
 @pytest.mark.parametrize("delay", [0, 100], ids=["at once", "after the permit"])
 def test_notifications_and_the_lease_name_a_hook_that_makes_a_check_fail(phase, name, delay):
@@ -188,7 +186,6 @@ def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
     assert "hook" not in stored_waits(lab).partition("; ")[0]
 
 
-@pytest.mark.sample(0)
 def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_repeats():
     lab = one_worker()
     lab.seconds_of[BEFORE] = 900
@@ -204,7 +201,6 @@ def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_
     assert "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("second", "pages"), [("01:00 20m", 0), ("01:00 8m", 1)])
 def test_hook_that_would_fit_a_window_pages_only_when_it_misses_a_second_one(second, pages):
     lab = one_worker()

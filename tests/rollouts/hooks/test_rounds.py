@@ -11,7 +11,6 @@ from tests.support.rollouts.lab import SOAK, SOAKING
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("budget", ["1", "2"])
 @pytest.mark.parametrize("latency", [1, 12])
 def test_workflow_shows_a_step_for_every_replaced_machine_once_and_in_order(latency, budget):

@@ -65,7 +65,6 @@ def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
 
 
 @both_pools
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("phase", [START, BEFORE])
 def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, phase):
     lab = Hooked(pool)
@@ -81,7 +80,6 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
 
 
 @both_pools
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
 def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
@@ -113,7 +111,6 @@ def test_failed_after_rollout_hook_fails_run_with_hook_name():
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("slow", [{"finalize": 100}, {"ready": 100}], ids=["departure", "successor"])
 def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_ready(pool, slow):
     lab = Hooked(pool)
@@ -124,7 +121,6 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
     assert seen == [(None, True)]
 
 
-@pytest.mark.sample(0)
 @both_pools
 def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_the_hook(pool, monkeypatch):
     lab, usual = Hooked(pool), machine_status.machine_conditions
@@ -139,7 +135,6 @@ def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_t
     lab.run().succeeded()
 
 
-@pytest.mark.sample(0)
 @both_pools
 def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_conditions(pool):
     lab, name = Hooked(pool), f"{pool}-4"
@@ -154,7 +149,6 @@ def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_condi
     assert lab.grants[1].at > lab.called(AFTER)[0].ended + 60
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
 def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has_ended(wait):
     lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})
@@ -167,7 +161,6 @@ def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has
     assert lab.seconds >= last.ended + wait - 1
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("budget", ["1", "2"])
 @pytest.mark.parametrize("changed", [("a", "b"), ("cp", "b")], ids="-".join)
 def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(changed, budget):
@@ -179,7 +172,6 @@ def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(change
     assert all(grant.at >= call.ended for call, grant in zip(lab.called(AFTER), lab.grants[1:], strict=True))
 
 
-@pytest.mark.sample(0)
 @both_pools
 def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     lab = Hooked(pool, hooks={"": {BEFORE: ["prepare"], AFTER: ["purge"]}})
@@ -190,7 +182,6 @@ def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     assert {each.phase for each in run.rounds} == {"Succeeded"}
 
 
-@pytest.mark.sample(0)
 def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configured():
     lab = Hooked("w", hooks={"": {BEFORE: ["prepare"]}})
     lab.plan("w-4", ready=100)
@@ -198,7 +189,6 @@ def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configu
     assert (lab.most_records, lab.judge.peak) == (1, 1)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
 def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")
@@ -217,7 +207,6 @@ def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_t
     assert [(each.machine, each.phase) for each in lab.last.rounds][:2] == [("w-1", "Failed"), ("w-3", "Succeeded")]
 
 
-@pytest.mark.sample(0)
 def test_after_machine_hook_is_called_for_the_worker_actually_removed_not_the_predicted_one():
     lab = Hooked("w")
     lab.stall("w")
@@ -284,7 +273,6 @@ def test_before_machine_hook_result_that_is_too_large_is_not_passed_to_the_after
     assert [call.values["prepared"] for call in lab.called(AFTER)] == ["", ""]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("when", ["between runs", "during the hook"])
 def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_finished(when):
     lab = Hooked("w", workers={"w": 2})
@@ -300,7 +288,6 @@ def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_f
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_hook_running_for_55_minutes_sends_urgent_notification(phase):
     lab = Hooked("w", workers={"w": 1})

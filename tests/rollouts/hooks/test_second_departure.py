@@ -22,7 +22,6 @@ phases = pytest.mark.parametrize("hooks", [BOTH, {BEFORE: ["prepare"]}], ids=["b
 second_commits = pytest.mark.parametrize("second", ["update", "removal"])
 
 
-@pytest.mark.sample(1)
 @soaks
 @phases
 @second_commits
@@ -36,7 +35,6 @@ def test_second_commit_during_an_update_runs_the_hooks_again(second, hooks, soak
     assert successors == (["cp-1", "cp-1" if second == "update" else "cp-4"] if AFTER in hooks else [])
 
 
-@pytest.mark.sample(0)
 @soaks
 @phases
 @second_commits
@@ -52,7 +50,6 @@ def test_failing_second_before_machine_hook_holds_the_second_departure_until_the
     assert lab.kinds("cp-1") == ["update", second]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("name", ["cp-1", "cp-3"], ids=["first machine", "last machine"])
 @pytest.mark.parametrize(("delay", "soak"), [(5, {}), (5, SOAKING), (90, SOAKING)], ids=["hook", "hook, soak", "soak"])
 def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, delay, soak):
@@ -65,7 +62,6 @@ def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, del
     assert [call.values["successor"] for call in lab.called(AFTER, name)] == [name, "cp-4"]
 
 
-@pytest.mark.sample(0)
 def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of_the_successor():
     lab = in_place(timings=METAL)
     lab.seconds_of[AFTER] = 10
@@ -84,7 +80,6 @@ def test_round_whose_after_machine_no_longer_counts_does_not_block_the_repair_of
     assert lab.called(BEFORE, "cp-4")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("phase", [BEFORE, AFTER])
 def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     lab = Counted("w", workers={"w": 2, "z": 1}, hooks={"workers/w": BOTH, "workers/z": {phase: ["added"]}})
@@ -101,7 +96,6 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     assert [call.machine for call in lab.called(phase) if call.name == "added"] == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("latency", [4, 40, 120])
 def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_another_machine(monkeypatch, latency):
     lab = Counted("w", hooks={"": BOTH})
@@ -130,7 +124,6 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
     assert (lab.called(BEFORE)[0].machine, lab.removed[0]) == ("w-1", "w-3")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_each_departure_has_its_own_hooks_despite_random_commits_deletions_and_killed_pods(seed):
     random = Random(seed)

@@ -64,7 +64,6 @@ def kill_at_every_write(new_lab: Callable[[], Homelab], *, arrives: bool, outage
 
 
 @SIDES
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("outage", [0, pytest.param(150, marks=pytest.mark.deep)])
 @pytest.mark.parametrize("name", ["w-1", "cp-1"])
 def test_pod_killed_at_any_write_reboots_the_old_installation_once_and_finishes(name, outage, arrives):

@@ -51,7 +51,6 @@ def repair_and_reset(lab: Scene) -> None:
     lab.press_reset(lab.name)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("name", "absence"),
     [

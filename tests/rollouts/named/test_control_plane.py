@@ -88,7 +88,6 @@ DOUBTS = {
 }
 
 
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_doubt_about_another_member_holds_the_machine(doubt, is_dead):
@@ -275,7 +274,6 @@ def test_member_id_outlives_the_pod():
     assert command in lost.execute().sentence
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("later", [{"acknowledge": "true"}, {"repair": "true"}, {"replaceMachine": "cp-1"}], ids=str)
 @pytest.mark.parametrize("skips_record", [False, True], ids=["open", "skipped"])
 def test_no_later_run_takes_a_machine_beside_the_leftover_member(later, skips_record):
@@ -343,7 +341,6 @@ def test_successor_that_never_joins_can_be_replaced_in_its_turn():
     assert members(cluster) == ["cp-1", "cp-3", "cp-5"]
 
 
-@pytest.mark.sample(0)
 def test_run_for_a_dead_machine_awaits_the_member_although_it_awaits_no_workload():
     cluster = Kubelets()
     cluster.without_static_pods = {"cp-4"}

@@ -17,7 +17,6 @@ def is_whole(lab: Lab) -> bool:
     return sum(machine.is_serving for machine in lab.machines()) == 6
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pending", [(), ("cp", "w")])
 def test_dead_worker_is_replaced(pending: tuple[str, ...]) -> None:
     lab = Hooked(*pending)
@@ -66,7 +65,6 @@ def test_second_check_alone_keeps_a_last_copy(monkeypatch) -> None:
     assert (run.exit, lab.grants, "named:" in run.sentence) == (1, [], True)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("provision", [100, 1000], ids=["awaits its check", "awaits its host"])
 def test_word_takes_a_worker_whose_health_check_is_held_beside_an_open_replacement(provision: int) -> None:
     lab = Hooked("w")

@@ -16,7 +16,6 @@ from tests.support.storage.cloudnativepg import World, on, serve
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("pending", [(), ("w",), ("cp", "w")])
 @pytest.mark.parametrize("name", ["w-2", "cp-2"])
 @pytest.mark.parametrize("options", [{}, {"provider": COMMUNITY}, {"provider": KUBEADM}], ids=str)
@@ -119,7 +118,6 @@ def test_preconditions_concern_the_template_that_the_successor_gets(is_outdated:
     assert (lab.removed, bool(run.logged("missing-template"))) == (removed, not removed)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pending", [(), ("w",)])
 def test_successor_must_pass_the_node_test(pending: tuple[str, ...]) -> None:
     lab = Stack(*pending, workers={"w": 2})

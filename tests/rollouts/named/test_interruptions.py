@@ -20,7 +20,6 @@ def test_run_without_a_command_is_refused() -> None:
     assert lab.grants == []
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_killed", [True, False])
 def test_held_run_ends_soon_after_its_command(is_killed: bool) -> None:
     lab = Hooked("w")
@@ -32,7 +31,6 @@ def test_held_run_ends_soon_after_its_command(is_killed: bool) -> None:
     lab.run(2 * HOUR).succeeded()  # it needs no acknowledgement
 
 
-@pytest.mark.sample(0)
 def test_held_run_of_a_fleet_frees_its_slot_by_ending() -> None:
     lab = Hooked()
     lab.check(lambda: False)

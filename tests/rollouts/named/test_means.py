@@ -37,7 +37,6 @@ def is_up_to_date(world, name):
 # A successor that does not work
 
 
-@pytest.mark.sample(1)
 @GUARDS
 @SUCCESSORS
 def test_outdated_successor_goes_by_a_permit_and_the_next_gets_the_reverted_spec(pool, successor, guard):
@@ -56,7 +55,6 @@ def test_successor_that_fails_a_hook_or_a_check_stays_without_the_word(pool, suc
     assert world.permitted == [f"{pool}-1"]
 
 
-@pytest.mark.sample(2)
 @GUARDS
 @SUCCESSORS
 def test_successor_that_is_up_to_date_goes_by_a_go_ahead_and_the_next_must_pass(pool, successor, guard):
@@ -90,7 +88,6 @@ def test_successor_that_never_booted_needs_no_word():
     assert (world.removed, is_up_to_date(world, "a-4")) == (["a-1", "a-3"], True)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("marked", "by_permit"), [((), False), (("a-4",), True), (("a-3", "a-4"), False)])
 def test_worker_gets_a_permit_only_if_its_machine_set_can_pick_no_other(marked, by_permit):
     world = Outage({"a": 2}, deletion_order="Newest")
@@ -144,7 +141,6 @@ def test_successor_stays_while_an_upgrade_keeps_cluster_api_from_creating_worker
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(0)
 def test_second_bad_successor_keeps_all_pending_hooks():
     world = stalled("cp", hooks=True)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
@@ -163,7 +159,6 @@ def test_member_that_was_updated_in_place_is_updated_again_and_not_deleted_after
     assert [(each.machines, each.in_place) for each in world.history.departures] == [((name,), True)] * 2
 
 
-@pytest.mark.sample(0)
 def test_two_successors_go_in_two_runs_although_the_check_needs_both():
     world = Outage({"a": 1, "b": 1}, budget=2)
     world.cluster.check(lambda: len(world.removed) not in (2, 3))
@@ -217,7 +212,6 @@ def test_member_that_never_booted_gets_a_go_ahead_because_its_provider_would_not
     assert (replace(world, "cp-4").exit, world.removed, go_aheads(world)) == (0, ["cp-1", "cp-4"], {"cp-4"})
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
 def test_failing_hook_of_another_replacement_waits_for_the_worker_that_is_down(fault):
     world = reverted("cp", hooks=True)

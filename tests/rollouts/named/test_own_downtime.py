@@ -34,7 +34,6 @@ def assert_replaced(lab: Lab, run: Run, name: str) -> None:
     assert not re.search(rf"(waiting for {name}\b|{name} is not stable).*\[(budget|quorum)\]", run.log)
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(
     "fault", [faults.cut_power, faults.not_ready, faults.break_infrastructure, Lab.lose_node_reference]
@@ -46,7 +45,6 @@ def test_machine_that_was_down_goes_at_once(fault, name: str) -> None:
     assert replaced_after(lab, name) < 90
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("provider", ["talos", "talos-community", "kubeadm"])
 def test_member_that_has_never_joined_goes_at_once(provider: str) -> None:
     lab = ConnectedLab(provider=provider)

@@ -52,7 +52,6 @@ def test_joining_member_at_a_foreign_address_holds_the_machine(fault):
     assert_held(cluster, replace_machine(cluster, "cp-2"))
 
 
-@pytest.mark.sample(5)
 @pytest.mark.parametrize("provider", PROVIDERS)
 @pytest.mark.parametrize("fault", OWN_FAULTS)
 def test_faulty_member_holds_every_other_machine(fault, provider):
@@ -61,7 +60,6 @@ def test_faulty_member_holds_every_other_machine(fault, provider):
     assert not cluster.removed
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("doubt", DOUBTS)
 def test_doubt_about_another_member_holds_a_machine_whose_own_is_dead(doubt):
     cluster = with_fault(etcd_faults.stop_etcd, control_planes=5)

@@ -39,7 +39,6 @@ def test_fault_holds_a_reverted_worker_whose_successor_would_get_the_bad_spec_ag
     assert lab.removed == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("is_pod_lost", [False, True])
 def test_fault_holds_the_successor_of_the_last_old_worker(is_pod_lost: bool) -> None:
     lab, _ = held_after("w-1", "w")
@@ -64,14 +63,12 @@ def held_by_crashes(*node_names: str) -> Stack:
     return lab
 
 
-@pytest.mark.sample(0)
 def test_workload_that_is_broken_only_on_the_named_machine_does_not_hold_it() -> None:
     lab = held_by_crashes("x-2")
     run = replace_machine(lab, "x-2", HOUR)
     assert (run.exit, lab.removed) == (0, ["w-1", "x-2"]), run.sentence
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("node_names", "name"), [(["x-2"], "x-1"), (["x-1", "x-2"], "x-1"), (["x-1", "x-2"], "x-2")])
 def test_workload_that_is_broken_on_another_machine_holds_the_named_one(node_names: list[str], name: str) -> None:
     lab = held_by_crashes(*node_names)
@@ -86,7 +83,6 @@ def test_second_check_alone_keeps_a_machine_beside_the_faulty_one(monkeypatch) -
     assert (run.exit, lab.removed) == (1, ["w-1"])
 
 
-@pytest.mark.sample(0)
 def test_successor_that_waits_for_a_pod_on_the_named_machine_does_not_hold_it() -> None:
     lab = Stack("w")
     app = lab.apps.add("StatefulSet", "db", replicas=3)

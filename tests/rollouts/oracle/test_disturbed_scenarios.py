@@ -29,7 +29,6 @@ def ends_as_it_must(name: str, disturbance: str, seed: int) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("name", "disturbance"), SAMPLE)
 def test_sampled_scenarios_end_with_the_expected_exit_code_despite_management_cluster_faults(
     name: str, disturbance: str

@@ -43,7 +43,6 @@ def moments(name: str) -> range:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", [ONE[0]] if ONE[0] else SHORT)
 def test_step_that_is_killed_at_a_random_moment_and_restarted_ends_with_the_same_result(name: str) -> None:
     for moment in [int(ONE[2])] if ONE[0] else Random(SEED).sample(moments(name), 2):

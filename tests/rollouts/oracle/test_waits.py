@@ -16,7 +16,6 @@ QUICK = (0, 7, 9, 12)
 SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for seed in range(49)]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
     scenario = generate(seed)
@@ -28,7 +27,6 @@ SINGLE = Scenario(changed=("b",))
 BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100),))
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("invariant", "scenario", "weaker"),
     [
@@ -68,7 +66,6 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
     assert Rollout(scenario).play() == {}
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
 @pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
 def test_next_run_completes_a_rollout_that_was_stopped_before_its_last_soak_or_health_check_ended(
@@ -97,7 +94,6 @@ def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_and_its_h
     assert len(rollout.grants) == fits
 
 
-@pytest.mark.sample(0)
 def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_plane_rollout() -> None:
     """Check that a resumed run does not repeat the control plane's health checks, which would use up each maintenance
     window before any worker is replaced.
@@ -109,7 +105,6 @@ def test_resumed_run_does_not_repeat_the_health_checks_of_the_finished_control_p
     assert rollout.grants[-1].at - resumed < 200
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("lasts", "count"), [(120, 0), (500, 1)])
 def test_check_that_cannot_be_read_pages_after_the_progress_timeout(lasts: int, count: int) -> None:
     rollout = Rollout(replace(SMALL, stable_for=60, events=(Event("check errors", 1, 5, lasts=lasts),)))

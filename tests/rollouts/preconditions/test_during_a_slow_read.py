@@ -49,7 +49,6 @@ EVENTS = {
 }
 
 
-@pytest.mark.sample(5)
 @pytest.mark.parametrize("event", EVENTS)
 def test_event_during_the_last_read_withholds_the_permit(monkeypatch, event):
     kind, happen = EVENTS[event]

@@ -160,7 +160,6 @@ def test_last_copy_alone_keeps_the_data_if_the_check_wrongly_passes(api):
     assert lab.fewest_copies == 1
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("has_disks", [True, False])
 def test_named_machine_that_is_up_to_date_gets_the_steps_and_the_check(api, has_disks):
     lab = OnLinstor(api)
@@ -178,7 +177,6 @@ def test_named_machine_keeps_its_last_copy_if_the_check_wrongly_passes(api):
     assert (lab.removed, bool(lab.runs[-1].logged("last-copy"))) == ([], True)
 
 
-@pytest.mark.sample(0)
 def test_successor_without_its_pool_stops_the_rollout(api):
     lab = OnLinstor(api, "w")
     lab.successors_have_disks = False
@@ -186,7 +184,6 @@ def test_successor_without_its_pool_stops_the_rollout(api):
     assert lab.removed == ["w-1"]
 
 
-@pytest.mark.sample(0)
 def test_default_policy_of_the_workers_is_named_before_the_control_plane_goes(api):
     set_policy(api.linstor, "Retain")
     lab = OnLinstor(api, "cp", "w")
@@ -199,7 +196,6 @@ def test_default_policy_of_the_workers_is_named_before_the_control_plane_goes(ap
     assert "rollout of Cluster" in run.logged("storage-setup")
 
 
-@pytest.mark.sample(0)
 def test_default_policy_pages_before_any_worker_goes(api):
     set_policy(api.linstor, "Retain")
     lab = OnLinstor(api, "w")

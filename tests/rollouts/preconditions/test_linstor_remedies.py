@@ -164,7 +164,6 @@ def follow_to_the_end(lab: Operated, expected: list[str], waive: str = "") -> No
     assert min(len(lab.linstor.copies(name)) for name in lab.linstor.volumes) >= 2
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("prepare", "has_tls"),
     [
@@ -180,7 +179,6 @@ def test_printed_remedy_leads_to_a_finished_rollout(api, prepare: Callable[[Lins
     follow_to_the_end(Operated(api, "w"), WORKERS, waive="last-copy/snapshot/linstor")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(
     ("prepare", "pool"), [(deleted_by_evacuation, "w"), (no_target, "w"), (no_drbd, "w"), (nothing, "cp")]
 )
@@ -189,7 +187,6 @@ def test_printed_remedy_for_an_evacuation_leads_to_a_finished_rollout(api, prepa
     follow_to_the_end(under_evacuate(api, Operated(api, pool)), WORKERS if pool == "w" else CP)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("remedy", "is_attached"), [("delete", False), ("waive", True)])
 def test_check_shows_the_way_after_a_waived_volume_is_lost(api, remedy, is_attached):
     cache = api.linstor.volume("cache", "w-1")

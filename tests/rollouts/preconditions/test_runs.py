@@ -36,7 +36,6 @@ def untouched(lab: Lab) -> bool:
 # Versions
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
 @pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
 def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version_is_corrected(version, rule, probes):
@@ -59,7 +58,6 @@ def test_upgrade_that_skips_a_minor_version_succeeds_if_the_user_waives_that_pre
     lab.run(waive="minor-skip").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_is_fixed():
     lab = Probing()
     upgrade(lab, "v1.36.0")
@@ -84,7 +82,6 @@ def test_unfinished_minor_upgrade_can_be_undone(replaced):
     assert len(lab.removed) == 2 * replaced
 
 
-@pytest.mark.sample(0)
 def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plane_cannot():
     lab = Probing()
     upgrade(lab, "v1.36.0")
@@ -99,7 +96,6 @@ def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plan
 # Templates
 
 
-@pytest.mark.sample(1)
 @MISSPELT
 def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool, kind):
     lab = misspelt(pool, kind)
@@ -114,7 +110,6 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     assert len(lab.removed) == (3 if pool == "cp" else 6)
 
 
-@pytest.mark.sample(0)
 @MISSPELT
 def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     lab = misspelt(pool, kind)
@@ -145,7 +140,6 @@ def test_run_waits_until_rbac_allows_it_to_list_templates():
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
 def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreated(pool, moment):
@@ -184,7 +178,6 @@ def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of
     assert "not checked" in run.logged("missing-template")
 
 
-@pytest.mark.sample(0)
 def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
     lab = misspelt("x", workers={"w": 3, "x": 1})
     lab.commit("w")
@@ -220,7 +213,6 @@ def test_no_hook_runs_while_a_machine_template_is_missing():
     assert lab.calls[0].started >= 600
 
 
-@pytest.mark.sample(0)
 def test_next_before_machine_hook_waits_while_the_pools_machine_template_is_missing():
     lab = ProbingWithHooks("w", workers={"w": 2})
     lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
@@ -244,7 +236,6 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
     assert untouched(lab) is True
 
 
-@pytest.mark.sample(0)
 def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     lab, asked = misspelt(), []
     lab.at(900, lambda: lab.create_template("typo"))
@@ -271,7 +262,6 @@ def test_missing_template_is_notified_once_within_minutes(wait):
     assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_missing(pool):
     lab, alerts = misspelt(pool), []
@@ -283,7 +273,6 @@ def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_
     assert any("[missing-template]" in each.text for each in lab.urgent)
 
 
-@pytest.mark.sample(0)
 def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a_missing_template():
     lab, yielded = misspelt(), []
     lab.schedule_when(lambda: lab.runs and lab.runs[-1].suspensions, lambda: yielded.append(lab.seconds))
@@ -298,7 +287,6 @@ def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a
 WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-template": {}}
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pools", [1, 20])
 @pytest.mark.parametrize("rule", WAITS)
 def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):

@@ -60,7 +60,6 @@ def test_a_waiver_is_a_last_resort_and_the_next_run_keeps_the_scope(monkeypatch)
     assert [each.is_last_resort for each in others if "preconditions.waive" in each.steps[0].text] == [True]
 
 
-@pytest.mark.sample(0)
 def test_no_hook_prepares_a_held_machine_and_the_run_continues_once_the_claim_is_gone(monkeypatch):
     world, lab = with_volumes(monkeypatch, "w-1"), ProbingWithHooks("w", workers={"w": 1})
     lab.at(600, lambda: world.remove(CLAIMS, "data-w-1"))

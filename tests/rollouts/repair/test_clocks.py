@@ -106,7 +106,6 @@ def test_explain_does_not_offer_to_spend_the_expired_permit_of_a_dead_run():
     assert world.removed == []
 
 
-@pytest.mark.sample(0)
 def test_a_run_does_not_time_out_while_a_clock_that_was_set_back_catches_up():
     world = Outage({"a": 2})
     world.git.commit("a")

@@ -10,7 +10,6 @@ from tests.support.storage import cloudnativepg
 NEW = ["b-1", "b-2", "b-3"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
 @pytest.mark.parametrize(
     "options", [{}, {"strict": True, "soak": 30}, {"hooks": True}], ids=["plain", "strict", "hooks"]

@@ -17,7 +17,6 @@ def test_ordinary_run_repairs_nothing_while_another_node_has_just_lost_power():
     assert world.permitted == []
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("silent", ["a-3", "cp-2"])
 @pytest.mark.parametrize("flags", [(), ("--repair", "-p repairMachines=a-1")], ids=["ordinary", "repair"])
 def test_broken_worker_waits_for_the_heartbeat_of_every_other_ready_node(silent, flags):

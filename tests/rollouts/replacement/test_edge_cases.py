@@ -23,7 +23,6 @@ def blip(lab, name, seconds=10):
     lab.after(seconds, extra_faults.recover, lab, name)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("node_seen", [True, False], ids=["node-seen", "node-unseen"])
 @pytest.mark.parametrize(
     ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
@@ -58,7 +57,6 @@ def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_on
     assert new not in lab.permitted
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("seconds", [25, 90])
 def test_failing_health_check_protects_a_new_machine_that_may_have_become_ready_during_an_api_outage(pool, seconds):
@@ -118,7 +116,6 @@ def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missi
     assert lab.permitted == []
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("cause", ["same pool", "other scope", "autoscaler"])
 @pytest.mark.thorough
 def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting(cause):
@@ -150,7 +147,6 @@ def test_rollout_succeeds_although_the_pool_has_two_surplus_machines_that_never_
     lab.run().succeeded()
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("fix", ["revert", "forward"])
 @pytest.mark.thorough
 def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):
@@ -189,7 +185,6 @@ def test_no_urgent_notification_after_late_approval():
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_closed():
     lab, alert = Lab("w"), []
     lab.check(lambda: not any(lab.seconds < each.at + 300 for each in lab.judge.removals.values()))

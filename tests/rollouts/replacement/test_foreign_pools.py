@@ -43,7 +43,6 @@ def test_replacement_in_an_exempt_pool_does_not_delay_permits_for_other_pools():
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("trouble", ["two deletions", "two NotReady", "paused", "stuck rollout"])
 def test_run_succeeds_although_an_exempt_pool_is_unhealthy_paused_or_stuck(trouble):
     lab = with_cloud_pool("metal")
@@ -112,7 +111,6 @@ def test_workers_wait_while_a_control_plane_of_an_unsupported_kind_is_missing_a_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("delay", [0, 3, 10])
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
 def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):

@@ -77,7 +77,6 @@ def test_soak_time_configured_for_an_unchanged_pool_does_not_delay_other_pools()
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("changed", "wait"),
     [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
@@ -131,7 +130,6 @@ def test_run_waits_for_the_soak_time_or_health_check_after_the_last_machine_befo
     assert lab.records == []
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("scope", ["all", "workers", "control-plane"])
 @both_waits
 def test_run_without_outdated_machines_does_not_succeed_while_a_replacement_is_still_soaking(wait, scope):

@@ -45,7 +45,6 @@ def idle_run(lab: Lab, **parameters: str) -> None:
 
 
 @both_pools
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("loss", LOSSES)
 def test_soak_continues_where_it_left_off_after_this_tool_is_upgraded_or_a_backup_is_restored(pool, loss):
     lab = Lab(pool)
@@ -65,7 +64,6 @@ def test_soak_is_not_skipped_if_the_rollout_permit_loses_its_status_during_the_r
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 @pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
 def test_control_plane_waits_for_a_worker_replacement_even_if_the_stored_record_of_it_was_lost(stage, loss):
@@ -83,7 +81,6 @@ def test_control_plane_waits_for_a_worker_replacement_even_if_the_stored_record_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
 @pytest.mark.parametrize("loss", ["upgrade", "lost status"])
 def test_next_pool_still_waits_for_the_soak_time_if_the_record_of_the_last_replacement_is_lost(loss, pool, last):

@@ -86,7 +86,6 @@ def test_no_machine_is_removed_if_the_workflow_is_suspended_while_it_cannot_be_r
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("delay", [0, 1, 10])
 def test_rollout_finishes_even_if_the_workflow_is_briefly_unreadable_after_a_permit_is_granted(pool, delay):
@@ -120,7 +119,6 @@ def test_step_that_fails_with_http_403_revokes_its_permit_before_the_exit_handle
     assert (exits, len(lab.grants), lab.unrevoked) == ([0, 0, 77], 1, [])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("delay", [0, 1, 10])
 def test_rollout_finishes_even_if_listing_machines_fails_just_after_a_permit_is_granted(pool, delay):
@@ -234,7 +232,6 @@ def test_new_machine_still_soaks_after_clusterctl_move_resets_all_timestamps(poo
     assert lab.grants[1].at - available >= SOAK
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_run_still_waits_for_a_health_check_after_a_hook_if_a_machines_status_is_briefly_stale(pool):
     """The hook starts a rebuild, which the check notices after 50 s, within its `stableFor`."""

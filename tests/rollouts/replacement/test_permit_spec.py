@@ -85,7 +85,6 @@ def time_of_the_grant() -> float:
     return lab.grants[0].at
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("requests", range(8))
 def test_no_worker_is_removed_if_a_new_commit_races_with_the_granting_of_a_permit(requests):
     lab = approved_worker_rollout()

@@ -82,7 +82,6 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
 
 
 @both_pools
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("hold", ["check", "soak", "approval"])
 def test_machine_that_comes_under_node_pressure_during_a_replacement_needs_its_name(pool, hold):
     lab = Lab(pool)

@@ -71,7 +71,6 @@ def corrected_replicas(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("history", [corrected_strategy, corrected_replicas])
 @pytest.mark.parametrize("check", [False, True], ids=["no check", "check"])
 def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_host(history, check):
@@ -100,7 +99,6 @@ def test_surplus_worker_without_a_host_does_not_block_the_control_plane_rollout(
     assert lab.permitted == ["cp-1"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("paused", [False, True])
 @pytest.mark.parametrize("manual", ["a", "b"])
 def test_pool_with_the_ondelete_strategy_gets_no_permit_and_does_not_block_other_pools(manual, paused):

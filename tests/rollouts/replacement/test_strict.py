@@ -79,7 +79,6 @@ def test_two_workers_go_in_one_write_only_if_the_budget_allows_it():
     assert lab.permitted == ["w-1", "w-2"]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("outdated", [False, True])
 def test_scale_down_by_a_lost_host_keeps_the_healthy_workers_and_converges_after_the_printed_mark(outdated):
     lab = held()
@@ -165,7 +164,6 @@ def test_hooks_run_around_a_held_scale_down():
     assert (lab.called(AFTER)[0].values["successor"], workers(lab)) == ("", ["w-2", "w-3"])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("lost", ["w-1", "w-2", "w-3"])
 def test_scaling_a_held_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lost):
     lab = held()

@@ -36,7 +36,6 @@ def test_notification_has_the_stage_and_the_steps():
     assert FINALIZER.format("w-1") in page.text
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "way"), [("cp", "add"), ("w", "add"), ("w", "scale down"), ("w", "scale down first")])
 def test_rollout_converges_without_an_override_after_the_host_is_given_up(pool, way):
     lab = stuck(pool)

@@ -117,7 +117,6 @@ def cycle() -> Lab:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
 def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_created_afterwards(wait):
     lab = waiting_slot()
@@ -171,7 +170,6 @@ def test_creating_the_worker_during_the_upgrade_ends_the_deadlock_without_an_ove
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_operator_can_end_a_deadlock_between_control_plane_and_workers_by_overriding_the_gate():
     lab = cycle()
     lab.schedule_when(lambda: lab.urgent, lambda: lab.after(30, lab.override, "cp-1"))

@@ -120,7 +120,6 @@ def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait)
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_alert_is_raised_if_a_down_machine_still_blocks_the_rollout_after_the_maintenance_window_opens():
     lab = Watched("w")
     lab.at(300, lambda: faults.not_ready(lab, "cp-2"))
@@ -167,7 +166,6 @@ def assert_only_the_control_plane_rolled(lab: Watched) -> None:
     assert len(lab.pages("submit")) == 1
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("queue", [False, True])
 @pytest.mark.parametrize("changed", [["cp"], ["cp", "w"]])
 def test_worker_commit_lets_a_waiting_control_plane_roll(changed, queue):
@@ -187,7 +185,6 @@ def test_worker_commit_spares_a_control_plane_that_waits_in_the_workers_step():
     assert_only_the_control_plane_rolled(lab)
 
 
-@pytest.mark.sample(0)
 def test_worker_commit_spares_a_control_plane_that_waits_for_approval():
     lab = Watched("cp")
     lab.at(600, lambda: lab.commit("w"))
@@ -290,7 +287,6 @@ def test_stopping_a_waiting_run_gives_a_status_message_that_says_it_was_stopped_
     assert "stopped while it was suspended" in result.sentence
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("wait", [SOON, APPROVAL], ids=["window", "approval"])
 def test_waiting_for_a_window_or_approval_survives_a_pod_kill_and_does_not_use_up_the_run_deadline(wait):
     lab = Watched("w")
@@ -314,7 +310,6 @@ def test_resuming_a_manually_suspended_run_is_not_an_approval_even_if_its_pod_wa
     assert (lab.grants, [each.rule for each in run.suspensions]) == ([], ["approval", "approval"])
 
 
-@pytest.mark.sample(0)
 def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension_has_ended():
     lab = Watched("w")
     lab.at(300, lambda: lab.set_suspend(True))
@@ -323,7 +318,6 @@ def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension
     lab.run(**APPROVAL).succeeded()
 
 
-@pytest.mark.sample(1)
 @both_waits
 def test_new_run_takes_over_the_lease_of_a_run_that_failed_while_waiting(wait):
     lab = Watched("w")
@@ -340,7 +334,6 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
 
 
 @both_waits
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
 def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
     lab = Watched("w")
@@ -355,7 +348,6 @@ def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, d
     assert page.text.index("capi-rollout stop") < page.text.index("--repair")
 
 
-@pytest.mark.sample(0)
 def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     lab = Watched("w")
     lab.break_node("w-2")
@@ -364,7 +356,6 @@ def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     assert (lab.permitted, len(lab.pages("--repair"))) == ([], 1)
 
 
-@pytest.mark.sample(0)
 @both_waits
 def test_dead_worker_is_replaced_first_once_the_wait_is_over(wait):
     lab = Watched("w")
@@ -397,7 +388,6 @@ def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_clusters_roll_out_first():
     lab = Watched("w")
     lab.check(lambda: lab.seconds > 2 * HOUR)

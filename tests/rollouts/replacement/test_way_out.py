@@ -16,7 +16,6 @@ def lose_host(lab, name):
     lab.machine(name).server_address = ""
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
 @pytest.mark.parametrize("guard", ["soak", "check"])
 def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_failed(guard, budget_scope):

@@ -29,7 +29,6 @@ def at_rest(*kinds: str, **fields) -> Scenario:
     return replace(AT_REST, disturbances=tuple(Disturbance(kind, "run-ended", 1, 5) for kind in kinds), **fields)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 @pytest.mark.parametrize("fault", HARDWARE_FAULTS)
 def test_each_fault_outside_a_rollout_is_fixed_without_an_override(fault: str, provider: str) -> None:
@@ -48,7 +47,6 @@ def test_worker_whose_host_is_lost_is_retired_by_a_permit_if_there_is_no_spare()
     assert world.cluster.pool("a").replicas == 2
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", seeds(0, 8, 300))
 def test_random_hardware_faults_end_in_a_working_cluster(seed: int) -> None:
     assert_no_violation(draw(FIRST_HARDWARE_SEED + seed))

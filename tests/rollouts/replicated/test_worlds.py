@@ -65,7 +65,6 @@ def assert_no_violation(scenario: Scenario) -> World:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", seeds(3, 10, 300))
 def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
     seed: int,
@@ -73,13 +72,11 @@ def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_opera
     assert_no_violation(draw(seed))
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(0, 5, 150))
 def test_sidero_labs_provider_0_6_is_safe_and_converges_under_random_faults(seed: int) -> None:
     assert_no_violation(replace(draw(seed), provider="talos", provider_line="0.6", in_place=False))
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", seeds(0, 2, 6))
 def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: int) -> None:
     world = assert_no_violation(replace(draw(seed), connected=True))
@@ -124,7 +121,6 @@ def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", [pytest.param(39, id="closing its record"), pytest.param(134, id="inspecting it")])
 def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int) -> None:
     assert_no_violation(draw_with_talos(seed))
@@ -163,7 +159,6 @@ def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int)
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(1, 5, 40))
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
@@ -171,7 +166,6 @@ def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> No
     assert all(departure.permit or pool_of(departure).exempt for departure in history.departures)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", seeds(0, 1, 8))
 @pytest.mark.parametrize("situation", RARE)
 def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
@@ -206,7 +200,6 @@ def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("flaw", BAD_SPECS)
 @pytest.mark.parametrize("pool", ["cp", "a"])
 def test_revert_of_a_bad_commit_to_both_scopes_converges(pool: str, flaw: str) -> None:

@@ -60,7 +60,6 @@ SITUATIONS = {
 
 
 @GUARDS
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guard):
     build, way = SITUATIONS[situation]
@@ -78,7 +77,6 @@ def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guar
     world.run("--acknowledge").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     world = Outage({"a": 2}, deletion_order="Oldest")
     world.cluster.check(lambda: len(world.removed) != 2)
@@ -94,7 +92,6 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
 
 
-@pytest.mark.sample(0)
 @GUARDS
 def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     world = stalled(**guard)
@@ -111,7 +108,6 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
 
 
 @GUARDS
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("corrected", [False, True], ids=["bad commit", "corrected"])
 @pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
 def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard):
@@ -125,7 +121,6 @@ def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard
 
 
 @GUARDS
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["a", "cp"])
 def test_retry_can_lose_data(pool, guard):
     assert [each.loss for each in retries(reverted(pool, **guard))] == ["data"]
@@ -189,7 +184,6 @@ def test_no_run_that_is_offered_as_harmless_wipes_the_last_copy():
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("second", [True, False], ids=["another has failed", "alone"])
 @pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
 def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw, second):

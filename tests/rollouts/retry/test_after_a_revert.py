@@ -28,7 +28,6 @@ def assert_offered_but_not_first(world):
 
 
 @GUARDS
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
 def test_commands_lead_with_the_retry_and_it_finishes_the_revert(pool, successor, guard):
     world = reverted(pool, **guard)

@@ -79,7 +79,6 @@ def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_are_outside_
     assert_ends_at_once(beside_empty_workers(), "--repair --scope control-plane")
 
 
-@pytest.mark.sample(0)
 def test_failed_hook_ends_a_repair_run_whose_new_worker_does_not_boot_either():
     world = beside_empty_workers()
     world.git.commit("b", bad=("b", "no-node"))

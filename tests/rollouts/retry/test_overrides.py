@@ -69,7 +69,6 @@ def test_override_for_the_successor_that_would_take_a_healthy_machine_along(monk
     assert "gate open" not in printed
 
 
-@pytest.mark.sample(0)
 def test_retry_postpones_a_scale_down_that_would_take_a_healthy_machine_along(monkeypatch):
     world = scaled_down_with_a_budget_of_two(monkeypatch)
     world.run("--acknowledge", seconds=300)

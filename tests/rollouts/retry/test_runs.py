@@ -26,7 +26,6 @@ def cleanups(world):
     return [(each.machine, each.values["successor"], each.values["prepared"]) for each in calls]
 
 
-@pytest.mark.sample(1)
 @GUARDS
 @POOLS
 def test_named_successor_is_replaced_under_the_same_record(pool, successor, guard):
@@ -39,7 +38,6 @@ def test_named_successor_is_replaced_under_the_same_record(pool, successor, guar
 
 @GUARDS
 @POOLS
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair -p repairMachines={}"])
 def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard, flags):
     world = reverted(pool, **guard)
@@ -56,7 +54,6 @@ def test_name_lifts_nothing_for_a_successor_that_is_up_to_date(pool, successor, 
 
 
 @GUARDS
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "names"), [("a", "a-2"), ("a", "a-3"), ("a", "a-2 a-3"), ("cp", "cp-2 cp-4")])
 def test_nothing_goes_while_the_controller_would_pick_a_healthy_machine(pool, names, guard):
     world = stalled(pool, **guard)
@@ -86,7 +83,6 @@ def test_deferred_hook_or_check_holds_the_next_machine_if_it_fails_again(guard):
     assert world.permitted == ["cp-1", "cp-4"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("other", ["b-1", "cp-2"])
 @pytest.mark.parametrize("budget", [1, 2])
 @pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
@@ -97,7 +93,6 @@ def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, faul
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("silent", ["a-2", "cp-2"])
 def test_retry_waits_for_the_heartbeat_of_every_other_node(silent):
     world = reverted(connected=True)
@@ -126,7 +121,6 @@ def test_successor_stays_if_its_own_before_hook_fails():
     assert (world.permitted, world.cluster.order[-1]) == (["a-1"], (BEFORE, "a-3"))
 
 
-@pytest.mark.sample(1)
 @GUARDS
 def test_retry_waits_for_the_soak_time_and_its_successor_soaks_again(guard):
     world = reverted(soak=900, **guard)
@@ -144,7 +138,6 @@ def test_retry_waits_for_a_window():
     assert run.logged("window")
 
 
-@pytest.mark.sample(0)
 def test_retry_waits_for_an_approval():
     world = reverted()
     world.install(canary=json.dumps({"": {"beforeWorkers": True}}))
@@ -184,7 +177,6 @@ def test_retry_goes_before_the_control_plane():
     assert world.removed == ["a-1", "a-3", "cp-1", "cp-2", "cp-3"]
 
 
-@pytest.mark.sample(0)
 def test_retry_after_a_stop_leaves_the_control_plane_to_the_next_submit():
     world = reverted()
     correct(world, "cp")
@@ -201,7 +193,6 @@ def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(0)
 @POOLS
 def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_recorded(pool, successor):
     world = reverted(pool, hooks=True)
@@ -210,7 +201,6 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("event", ["hook", "decision", "grant", "removal", "ready"])
 def test_retry_survives_a_killed_pod(event):
     world = reverted(hooks=True)
@@ -229,7 +219,6 @@ def test_name_ends_with_its_run():
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.sample(0)
 def test_second_bad_successor_needs_its_own_name_and_keeps_all_pending_hooks():
     world = stalled("cp", hooks=True)
     world.git.commit("cp", bad=("cp", NO_STORAGE))
@@ -253,7 +242,6 @@ def test_machine_that_was_updated_in_place_is_updated_again_only_by_name(guard):
     assert [(each.machines, each.in_place) for each in world.history.departures] == [(("cp-1",), True)] * 2
 
 
-@pytest.mark.sample(0)
 def test_successor_that_was_taken_down_still_waits_for_a_window():
     world = stalled()
     correct(world, "a")

@@ -36,7 +36,6 @@ def test_undisturbed_handover_grants_and_renews_and_offers_a_point_to_every_faul
     assert {each.faults[0][1] for each in extensions(outcome.schedule, outcome.points)} == set(faults_of(handover))
 
 
-@pytest.mark.sample(1)
 @each_handover
 def test_longest_assumed_fault_of_each_kind_is_safe_at_the_second_grant(handover) -> None:
     names = [point.name for point in play(Schedule(handover)).points]
@@ -45,7 +44,6 @@ def test_longest_assumed_fault_of_each_kind_is_safe_at_the_second_grant(handover
     assert tally_of(play(Schedule(handover).plus(number, fault)) for fault in longest.values()).violations == []
 
 
-@pytest.mark.sample(1)
 @each_handover
 def test_a_few_pairs_of_faults_are_safe(handover) -> None:
     assert tally_of(pairs(handover, 12)).violations == []
@@ -67,7 +65,6 @@ def test_failure_within_the_freshness_limit_is_counted_as_a_documented_limit() -
     assert tally_of([play(schedule)]).excused == {TOO_RECENT: 1}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("handover", HANDOVERS, ids=str)
 def test_only_a_permit_for_a_delete_outlasts_a_long_absence_of_the_pod(handover) -> None:
     schedule = placed(handover, ("grant", "dead-kubelet", "b-2"), ("grant", "kill", 100))

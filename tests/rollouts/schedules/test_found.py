@@ -12,7 +12,6 @@ pytestmark = pytest.mark.thorough
 COMMIT = "grant", "commit", "cp"
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "delay",
     [("revocation", "late-write", 14.5), ("before revocation", "stall", 84)],

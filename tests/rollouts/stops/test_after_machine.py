@@ -33,7 +33,6 @@ def assert_stopped(lab, *removed: str) -> None:
     assert lab.request_record.run_ending is Ending.STOPPED
 
 
-@pytest.mark.sample(1)
 @both_pools
 def test_run_finishes_the_hooks_and_the_next_run_needs_no_acknowledgement(pool):
     lab = stopping_at(f"{pool}-1", pool)
@@ -45,7 +44,6 @@ def test_run_finishes_the_hooks_and_the_next_run_needs_no_acknowledgement(pool):
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("wait", ["soak", "check"])
 def test_soak_and_failing_check_may_outlast_the_timeout(pool, wait):
     lab = stopping_at(f"{pool}-1", "cp", "w", hooks={}) if pool == "cp" else stopping_at("w-1", "w", hooks={})
@@ -114,7 +112,6 @@ def test_machine_that_breaks_during_the_soak_is_not_replaced():
     assert_stopped(lab, "w-1")
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("failure", ["hook", "boot", "second machine"])
 def test_failure_in_the_middle_is_not_called_a_stop(failure):
     lab = stopping_at("w-1", "w")
@@ -252,7 +249,6 @@ def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
     assert lab.called(AFTER) == []
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("is_active", [True, False])
 @pytest.mark.parametrize("contract", ["1", "2", CONTRACT])
 def test_only_a_template_of_this_version_is_trusted_to_take_no_other_machine(is_active, contract):

@@ -36,7 +36,6 @@ def until_created(site):
     return run
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("ending", ["stop", "terminate", "delete", "crash"])
 def test_an_ending_that_is_not_listed_is_never_continued(install, ending):
     site = install("all")
@@ -245,7 +244,6 @@ def test_it_goes_on_while_each_run_replaces_a_machine(install):
     assert not site.notices
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("has_accident", [False, True])
 def test_a_commit_that_does_not_boot_costs_one_machine(install, pool, has_accident):

@@ -37,7 +37,6 @@ class Classy(Installation):
         return item
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [1, 3, 4])
 def test_an_interrupted_upgrade_is_continued_with_its_workers(install, removals):
     site = install(kind=Classy, provider="kubeadm")

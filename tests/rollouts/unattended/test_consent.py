@@ -131,7 +131,6 @@ def leaves_no_trace(site):
     site.live(900)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("situation", [healthy_member, dead_worker, outdated_successor, surplus_worker])
 def test_machine_goes_if_nothing_has_changed(install, situation):
     site, name, flags = prepared(install, situation)
@@ -156,7 +155,6 @@ def test_machine_stays_if_another_fails_or_leaves_during_the_question(install, s
     assert "had been asked for" in site.runs[-1].sentence
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [0, 60], ids=["in the second of the read", "later"])
 @pytest.mark.parametrize(("situation", "pool"), [(healthy_member, "cp"), (outdated_successor, "w")])
 def test_commit_during_the_question_never_reaches_the_successor(install, situation, pool, seconds):
@@ -205,7 +203,6 @@ def test_word_does_not_cover_a_machine_that_dies_during_the_question(install):
     assert site.removed == []
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("returns", [False, True], ids=["dies", "returns"])
 def test_word_does_not_cover_a_successor_that_changes_its_state_during_the_question(install, returns):
     site, name, flags = prepared(install, outdated_successor)

@@ -182,7 +182,6 @@ def test_it_stays_if_the_template_of_its_successor_is_missing(install):
     assert any("MetalMachineTemplate" in page for page in pages(site))
 
 
-@pytest.mark.sample(0)
 def test_a_waiting_commit_to_the_control_plane_is_not_shipped_but_a_submit_finishes_it(install):
     site = checked(install, has_trigger=False)
     site.push("cp")
@@ -218,7 +217,6 @@ def test_a_stopped_rollout_of_the_control_plane_loses_not_even_its_new_member(in
     assert held_pages(site)
 
 
-@pytest.mark.sample(0)
 def test_a_stopped_rollout_of_the_workers_stays_stopped_while_a_member_is_replaced(install):
     site = checked(install)
     start(site, "w")
@@ -255,7 +253,6 @@ def test_a_run_of_the_workers_replaces_a_member_itself(install):
     assert site.removed == ["cp-2", "w-1", "w-2"]
 
 
-@pytest.mark.sample(0)
 def test_a_run_that_waits_for_an_approval_replaces_a_member_and_waits_on(install):
     site = checked(install, **APPROVAL)
     site.push("w")
@@ -268,7 +265,6 @@ def test_a_run_that_waits_for_an_approval_replaces_a_member_and_waits_on(install
     assert (site.active, site.automatic_runs) == (run, [])
 
 
-@pytest.mark.sample(0)
 def test_two_failed_successors_in_a_row_end_it(install):
     site = checked(install, startup_seconds=300)
     for name in ("cp-4", "cp-5", "cp-6"):

@@ -21,7 +21,6 @@ def terminate_early(site, seconds: float = 30):
     return run
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seconds", [0, 30])
 @pytest.mark.parametrize("starts", [None, "all"])
 def test_no_machine_goes_until_a_person_submits(install, starts, seconds):

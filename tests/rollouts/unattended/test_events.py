@@ -78,7 +78,6 @@ def test_a_worker_commit(install, starts):
 
 
 @BOTH
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("windows", ["", "mon 00:30 6h"])
 def test_a_worker_commit_during_a_run(install, starts, windows):
     site = install(starts, windows=windows)
@@ -90,7 +89,6 @@ def test_a_worker_commit_during_a_run(install, starts, windows):
     needs_the_opt_in(site)
 
 
-@pytest.mark.sample(1)
 @BOTH
 def test_a_certificate_rotation(install, starts):
     site = install(starts, provider="kubeadm")
@@ -111,7 +109,6 @@ def test_a_lost_event(install, starts):
 
 
 @BOTH
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("removals", [0, 1])
 def test_a_lifted_hold(install, starts, removals):
     site = install(starts)
@@ -124,7 +121,6 @@ def test_a_lifted_hold(install, starts, removals):
     finishes_alone(site)
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(("starts", "has_report"), [("continue", True), ("all", False)])
 @pytest.mark.parametrize("how", LOST_PODS)
 def test_a_pod_that_is_lost_for_good(install, starts, how, has_report):
@@ -223,7 +219,6 @@ def test_an_expiring_credential_is_announced_daily(install):
     assert len(site.notices) == 3
 
 
-@pytest.mark.sample(0)
 def test_lost_access_to_the_workload_cluster(install):
     site = install(pollInterval="2m")
     site.is_connected = False
@@ -252,7 +247,6 @@ def test_a_product_upgrade_is_silent_and_the_next_commit_rolls(install):
     finishes_alone(site)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("starts", [None, "lost-events", "continue", "all"])
 def test_a_stop_outlives_the_ttl_and_a_restart_of_the_event_source(install, starts):
     site = install(starts)

@@ -43,7 +43,6 @@ def harmless_edit(site):
     site.send_event()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("prepare", [stopped_deletion, lost_lease])
 @pytest.mark.parametrize("edit", [harmless_edit, lambda site: site.push("cp")], ids=["harmless edit", "commit"])
 def test_triggered_run_keeps_the_worker(install, prepare, edit):

@@ -21,7 +21,6 @@ def assert_submit_finishes(site):
     assert site.converged
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["command", "stop", "terminate", "delete"])
 def test_a_version_bump_of_every_pool_stays_held(install, how):
     site = stopped_workers(install, "all" if how == "command" else None, how)

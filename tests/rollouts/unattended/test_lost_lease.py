@@ -65,7 +65,6 @@ RECREATIONS = {
 }
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("creator", RECREATIONS)
 def test_no_commit_rolls_out_whatever_creates_the_next_lease(install, creator):
     site = stopped_and_lost(install, "all")
@@ -102,7 +101,6 @@ def test_preflight_refuses_every_run_of_the_backstop(origin):
     assert why_stop_refuses_run(LOST_RECORD, Submission(name="a", uid="a", origin=origin, created_at=NOON), None)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("has_work", [True, False])
 @pytest.mark.parametrize("source", ["status", "explain", "notice"])
 def test_the_loss_is_shown_with_a_command_that_ends_it(install, source, has_work):
@@ -220,7 +218,6 @@ def with_dead_worker(install, starts="continue"):
 
 
 @LOSSES
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("starts", [None, "continue"])
 @pytest.mark.parametrize("arguments", [{}, {"repair": "true"}, {"replaceMachine": "w-2"}])
 def test_a_machine_that_is_already_down_goes_only_if_it_is_named(install, lose, starts, arguments):
@@ -289,7 +286,6 @@ def test_a_machine_that_has_recovered_or_fails_later_is_no_last_copy(install, lo
 
 
 @LOSSES
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_a_machine_that_never_had_a_node_has_no_copy(install, lose, pool):
     site = install()

@@ -242,7 +242,6 @@ def test_run_leaves_a_stop_and_the_request(install):
     assert site.removed == ["x-1", "w-1"]
 
 
-@pytest.mark.sample(0)
 def test_run_acknowledges_no_failure(install):
     site = checked(install, workers={"w": 3, "x": 2})
     site.plan("x-3", provision=HOUR / 2)
@@ -257,7 +256,6 @@ def test_run_acknowledges_no_failure(install):
     assert "[last-run]" in settle(site).sentence
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("ending", ["command", "stop", "terminate", "delete"])
 def test_run_that_a_person_has_ended_is_not_started_again(install, ending):
     site = checked(install)
@@ -336,7 +334,6 @@ def test_worker_that_is_up_stays_while_another_is_down(install):
 # Possible last copies
 
 
-@pytest.mark.sample(0)
 def test_two_workers_that_died_together_both_stay_and_finish_by_the_printed_commands(install):
     site = checked(install)
     faults.cut_power(site, "w-1")
@@ -407,7 +404,6 @@ def test_dead_worker_stays_while_a_control_plane_machine_is_down(install):
     assert site.removed == []
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("ending", ["failure", "stop", "outage of Argo"])
 def test_successor_that_dies_during_the_next_replacement_is_kept(install, ending):
     site = with_dead_successor(install)
@@ -492,7 +488,6 @@ def kill_when_ready(site, name: str, after: float) -> None:
     faults.cut_power(site, name)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("after", [5, HOUR], ids=["during its replacement", "after it"])
 def test_second_failed_successor_in_a_row_is_kept_and_pages(install, after):
     site = checked(install)
@@ -506,7 +501,6 @@ def test_second_failed_successor_in_a_row_is_kept_and_pages(install, after):
     assert any("2 successors in a row" in page and "--replace w-5" in page for page in held_pages(site))
 
 
-@pytest.mark.sample(0)
 def test_successor_that_works_ends_the_streak(install):
     site = checked(install)
     faults.cut_power(site, "w-1")

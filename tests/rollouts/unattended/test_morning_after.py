@@ -97,7 +97,6 @@ def sleep(site: Installation) -> None:
     expire_events(site)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("has_later_runs", [False, True], ids=["quiet", "refused-runs"])
 @pytest.mark.parametrize(
     "failure", [member_never_boots, worker_never_boots, two_workers_fail, step_crashes_beside_a_dead_member]

@@ -73,7 +73,6 @@ def test_a_new_stop_holds_the_named_pool_again_and_its_advice_keeps_the_name(ins
         assert text.count("capi-rollout submit") == text.count("--pool x") > 0, text
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("starts", ["continue", "all"])
 @pytest.mark.parametrize("ending", ["lose_pod", "overflow"])
 def test_the_backstop_continues_only_the_named_pool(install, starts, ending):
@@ -95,7 +94,6 @@ def test_the_backstop_does_not_take_an_interrupted_run_for_a_new_change(install)
     assert [(run.parameters.pools, run.exit) for run in site.automatic_runs] == [(("x",), 0)]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("starts", [None, "all"])
 @pytest.mark.parametrize("edit", ["commit", "scaling"])
 def test_a_triggered_run_leaves_what_the_person_left(install, starts, edit):

@@ -18,7 +18,6 @@ pytestmark = pytest.mark.thorough
 DEPLOYMENT_NAME = "topology.cluster.x-k8s.io/deployment-name"
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_a_pool_that_is_up_to_date_keeps_its_stop(install, pool):
     site = install("all", workers={"w": 2, "x": 2})
@@ -54,7 +53,6 @@ def test_a_repair_advises_no_run_of_the_pool_that_was_left(install, repair):
     assert_advises_only("x", settle(site).sentence)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("starts", ["continue", "all"])
 @pytest.mark.parametrize("edit", ["w", "x"])
 def test_a_commit_during_a_run_of_the_control_plane_and_one_pool(install, starts, edit):

@@ -48,7 +48,6 @@ def waiting_by(judged, choice):
     return site
 
 
-@pytest.mark.sample(2)
 @ENDINGS
 def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged, ending):
     site = judged("lost-events")
@@ -64,7 +63,6 @@ def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged,
     assert not sent_within(site, 3 * HOUR)
 
 
-@pytest.mark.sample(2)
 @ENDINGS
 def test_a_failure_a_second_one_and_the_recovery_are_each_announced_at_the_next_pass(judged, ending):
     site = ended(judged, ending)
@@ -94,7 +92,6 @@ def test_a_machine_that_flaps_causes_three_messages_a_day_and_the_last_is_the_wo
     assert "all machines are available again" in site.messages[-1].text
 
 
-@pytest.mark.sample(0)
 def test_what_the_failed_run_has_reported_is_no_news(judged):
     site = judged()
     site.push("cp", boots=False)
@@ -198,7 +195,6 @@ def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
     assert True in urgencies(sent_within(site, PASS))
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("name", ["w-1", "cp-4"])
 def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judged, name):
     site = awaiting_approval(judged)
@@ -211,7 +207,6 @@ def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judge
     assert not sent_within(site, 2 * HOUR)
 
 
-@pytest.mark.sample(0)
 def test_a_replacement_that_ends_by_itself_is_no_second_cause(judged):
     site = awaiting_approval(judged)
     site.live(HOUR + PASS)

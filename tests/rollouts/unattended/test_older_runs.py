@@ -45,7 +45,6 @@ def advised_submit(run) -> str:
     return next(command for cause in run.report.causes for remedy in cause.remedies for command in remedy.commands)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", STOPS)
 def test_a_queued_submit_ends_no_stop(install, how):
     site, run = in_the_first_worker(install)
@@ -55,7 +54,6 @@ def test_a_queued_submit_ends_no_stop(install, how):
     assert_stopped(site)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("how", ["Stop", "Terminate", "Delete"])
 def test_a_submit_in_the_second_of_the_stop_is_refused_and_its_advice_continues(install, how):
     site, run = in_the_first_worker(install)
@@ -68,7 +66,6 @@ def test_a_submit_in_the_second_of_the_stop_is_refused_and_its_advice_continues(
     settle(site).succeeded()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", STOPS)
 def test_a_submit_after_the_stop_ends_it_even_if_it_must_queue(install, how):
     site, run = in_the_first_worker(install)
@@ -218,7 +215,6 @@ def test_a_stop_from_a_clock_that_was_ahead_refuses_only_one_run(install):
     settle(site).succeeded()
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("repeats_steps", [False, True])
 @pytest.mark.parametrize("how", ["stop", "stop --after-machine", "Stop", "Terminate", "Terminate with a dead pod"])
 def test_retry_ends_no_stop_but_resubmit_does(install, how, repeats_steps):

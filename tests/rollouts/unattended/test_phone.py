@@ -146,7 +146,6 @@ def test_notifications_as_ntfy_gets_them(install):
     assert "\n".join(sections) == GOLDEN.read_text()
 
 
-@pytest.mark.sample(0)
 def test_last_message_counts_across_scopes_pods_and_a_suspension(install):
     site = install(kind=WithAPhone, **APPROVAL)
     site.push("cp", "w")
@@ -181,7 +180,6 @@ def test_first_message_leaves_out_the_pools_of_another_scope(install):
     assert "MachineDeployment" not in first["message"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("starts", "has_trigger"), [*((each, True) for each in BACKSTOPS), ("all", False)])
 @pytest.mark.parametrize("is_midway", [False, True])
 def test_advice_after_a_hold_comes_true(install, starts, has_trigger, is_midway):
@@ -221,7 +219,6 @@ def test_stop_after_a_hold_withdraws_the_promise(install):
     assert not site.starts_by_itself()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "starts", "has_trigger"),
     [("cp", None, True), ("cp", "lost-events", True), ("cp", "all", False), ("w", None, True), ("w", "all", True)],
@@ -252,7 +249,6 @@ def test_advice_after_a_worker_commit_during_a_run_comes_true(install, starts):
     assert_advice(texts, is_automatic=is_automatic)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("pool", "starts"), [("cp", "continue"), ("w", "continue"), ("w", "all")])
 def test_explain_leads_with_the_run_that_finishes_a_revert_after_a_stop(install, pool, starts):
     site = install(starts, kind=WithADaemonSet)

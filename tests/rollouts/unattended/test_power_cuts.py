@@ -74,7 +74,6 @@ class PowerCuts(Sequence):
         assert name in site.removed or is_announced or site.starts is None
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_power_cuts_cost_no_worker_that_was_down_with_another_machine(seed):
     sequence = PowerCuts(seed)

@@ -79,7 +79,6 @@ class Promises(Sequence):
             assert not promises, "no run has started"
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_advice_about_the_next_run_comes_true(seed):
     sequence = Promises(seed)

@@ -63,7 +63,6 @@ def test_a_late_event_does_not_undo_the_stop_of_a_persons_run(install, starts):
     assert site.removed == ["cp-1"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["submit", "tcpGeneration", "resubmit", "workflow"])
 def test_a_persons_request_ends_a_stop(install, how):
     site = install(None)
@@ -110,7 +109,6 @@ def test_a_run_for_the_workers_does_not_use_up_the_control_planes_event(install)
 
 
 @ANY_BACKSTOP
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(("pool", "age", "proceeds"), [("cp", 5, True), ("cp", 8 * DAY, False), ("w", 5, False)])
 def test_without_a_record_only_a_recent_control_plane_change_rolls(install, starts, pool, age, proceeds):
     site = install(None)

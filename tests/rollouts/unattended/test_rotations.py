@@ -148,7 +148,6 @@ def test_machines_that_become_due_one_by_one_each_get_a_run(kubeadm_site):
     assert (site.removed, len(site.automatic_runs)) == (CP, 3)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_midway", [False, True])
 def test_a_stop_holds_it_until_the_printed_command(kubeadm_site, is_midway):
     site = kubeadm_site()
@@ -197,7 +196,6 @@ def test_a_hold_delays_it(kubeadm_site):
     assert site.removed == CP
 
 
-@pytest.mark.sample(0)
 def test_a_dead_member_delays_it(kubeadm_site):
     site = kubeadm_site(kind=JudgedInstallation)
     site.fail("cp-3")

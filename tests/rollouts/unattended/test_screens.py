@@ -124,7 +124,6 @@ def test_explain_leads_with_the_missing_api_server(install):
     assert cli(without_api_server(install), "explain").startswith("StaticPod kube-system/kube-apiserver has no pod")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("play", [stopped_between_machines, stopped_before_a_commit, stopped_midway])
 @pytest.mark.parametrize("has_commit", [False, True])
 def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
@@ -136,7 +135,6 @@ def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
     assert (text.count("was stopped"), text.count("capi-rollout submit"), text.count("is held: no run")) == (1, 1, 0)
 
 
-@pytest.mark.sample(0)
 def test_backstop_leads_with_one_short_sentence(install):
     site = stopped_between_machines(install)
     site.phone.clear()
@@ -149,7 +147,6 @@ def test_backstop_leads_with_one_short_sentence(install):
     assert broken == "Machine w-2 is unavailable."
 
 
-@pytest.mark.sample(0)
 def test_run_that_passes_preflight_and_has_nothing_to_do_sends_nothing(install):
     site = install(kind=WithAPhone)
     site.push("cp")

@@ -5,7 +5,6 @@ from tests.rollouts.unattended.sequences import Sequence
 SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.mark.deep) for seed in range(40)]
 
 
-@pytest.mark.sample(7)
 @pytest.mark.parametrize(
     "play",
     [
@@ -26,7 +25,6 @@ def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):
     assert not sequence.site.etcd_quorum_lost
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_judge_accepts_a_rollout_that_goes_pool_by_pool(seed):
     sequence = Sequence(seed, workers={"w": 2, "x": 2})

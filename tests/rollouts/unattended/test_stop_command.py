@@ -67,7 +67,6 @@ def test_a_stop_that_leaves_nothing_undone_pages_nobody(install):
     assert not site.urgent
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("ending", ["stop", "stop and hold", "timeout"])
 def test_the_advice_while_a_successor_is_down(install, ending):
     site = install(workersTimeout="2m", maxConcurrentUnavailable="2")  # so that preflight would let a run begin

@@ -136,7 +136,6 @@ def test_waiver_of_a_workload(install):
     assert (site.converged, pages(site, since)) == (True, [])
 
 
-@pytest.mark.sample(0)
 def test_repair_beside_an_active_run(install):
     site = install(workers={"w": 3}, **APPROVAL)
     site.push("cp", "w")

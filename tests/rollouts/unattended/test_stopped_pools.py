@@ -59,7 +59,6 @@ def test_scaling_ends_no_stop(install, how):
     assert run.sentence.endswith("[stopped]")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 def test_a_new_control_plane_rolls_alone_and_the_workers_are_announced(install, provider):
     site = release_control_plane(stopped_workers(install, "all", provider=provider))
@@ -112,7 +111,6 @@ def refused_submit(site):
     site.lift_hold()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "event",
     [

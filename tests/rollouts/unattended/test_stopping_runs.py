@@ -26,7 +26,6 @@ def waiting_for_a_daemon_set(install, pool="cp", **options):
     return site, run
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_revert_and_submit_replace_the_broken_successor(install, pool):
     site, _ = waiting_for_a_daemon_set(install, pool)
@@ -37,7 +36,6 @@ def test_revert_and_submit_replace_the_broken_successor(install, pool):
     assert (settle(site).exit, site.removed, pages(site, since)) == (0, [f"{pool}-1", *site.crashing], [])
 
 
-@pytest.mark.sample(0)
 def test_revert_alone_ends_the_run_which_names_the_workload(install):
     site, run = waiting_for_a_daemon_set(install)
     site.push_revert("cp")
@@ -47,7 +45,6 @@ def test_revert_alone_ends_the_run_which_names_the_workload(install):
     assert "--after-machine" not in cli(site, "explain")
 
 
-@pytest.mark.sample(0)
 def test_queued_run_takes_over_the_wait_and_is_held_by_it(install):
     site, run = waiting_for_a_daemon_set(install)
     queued = site.submit()
@@ -70,7 +67,6 @@ def test_last_machine_makes_way_too(install, wait):
     assert (run.exit, site.active) == (3, queued)
 
 
-@pytest.mark.sample(0)
 def test_automatic_run_in_the_queue_ends_no_wait(install):
     site, run = waiting_for_a_daemon_set(install, "w")
     site.push("cp")
@@ -90,7 +86,6 @@ def test_successor_that_never_boots_blocks_no_revert(install):
     assert (settle(site).exit, site.removed) == (0, ["w-1", "w-3"])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["command", "terminate", "revert"])
 @pytest.mark.parametrize("state", ["crashes", "works", "unreadable"])
 def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, how, state):
@@ -110,7 +105,6 @@ def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, h
     assert ["driver" in text for text in reports] == {"crashes": [True], "works": [], "unreadable": [False]}[state]
 
 
-@pytest.mark.sample(0)
 def test_queued_run_that_is_being_stopped_ends_no_wait(install):
     site, run = waiting_for_a_daemon_set(install)
     site.submit().record.body["spec"]["shutdown"] = "Stop"  # Argo stops it only once it has the mutex

@@ -33,7 +33,6 @@ def assert_only_a_person_continues(site):
     assert_submit_finishes(site)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("release", "name"),
     [
@@ -48,7 +47,6 @@ def test_a_recorded_stop(install, release, name):
     assert_only_a_person_continues(site)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["request_stopped", "request_stopped_and_changed"])
 def test_a_stop_of_specs_after_a_repair_run_has_replaced_the_request(install, name):
     site = stopped_workers(install, "all")
@@ -58,7 +56,6 @@ def test_a_stop_of_specs_after_a_repair_run_has_replaced_the_request(install, na
     assert_only_a_person_continues(site)
 
 
-@pytest.mark.sample(0)
 def test_a_stop_of_specs_that_a_person_has_ended_for_the_control_plane(install):
     site = release_control_plane(stopped_workers(install, "all"))
     specs = recorded_stop("3b3daadd", "request_stopped")["specs"]
@@ -69,7 +66,6 @@ def test_a_stop_of_specs_that_a_person_has_ended_for_the_control_plane(install):
     assert_submit_finishes(site)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("how", "exit_code"), [("stop", 75), ("terminate", None), ("delete", None)])
 def test_a_stopped_workflow_without_a_request_record(install, how, exit_code):
     site = stopped_workers(install, None, how)

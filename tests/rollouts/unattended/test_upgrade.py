@@ -135,7 +135,6 @@ def test_restart_of_the_event_source_starts_no_rollout(install):
     assert not site.removed
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("starts", ["continue", "all"])
 @pytest.mark.parametrize("ending", ["overflow", "lose_pod", "crash"])
 def test_run_that_ended_early_is_not_continued(install, starts, ending):
@@ -191,7 +190,6 @@ def test_edit_of_a_pending_rollout_gets_its_run_after_the_event_of_the_installat
 
 
 @PROVIDERS
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("is_lost", [False, True])
 def test_commit_between_the_upgrade_and_the_first_pass_gets_its_run(install, provider, is_lost):
     site = install(None, provider=provider)

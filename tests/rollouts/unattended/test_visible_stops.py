@@ -45,7 +45,6 @@ def test_plan_shows_the_stop_that_holds_it(install):
     assert ("rollout of MachineDeployment w was stopped" in shown, shown.count("capi-rollout submit")) == (True, 1)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("has_trigger", [True, False])
 @pytest.mark.parametrize("pool", ["w", "cp"])
 def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_trigger):
@@ -99,7 +98,6 @@ def test_submit_of_one_scope_says_that_it_ends_the_whole_stop(install):
     assert "keeps" not in cli(site, "submit --scope workers")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["w", "cp"])
 @pytest.mark.parametrize("source", ["notification", "explain"])
 def test_advice_for_a_broken_host_is_the_repair(install, pool, source):

@@ -40,7 +40,6 @@ def as_earlier_lease(site) -> None:
 LEASES = pytest.mark.parametrize("store", [lambda site: None, as_earlier_lease], ids=["current", "earlier"])
 
 
-@pytest.mark.sample(1)
 @PROVIDERS
 @LEASES
 def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(install, provider, store):
@@ -56,7 +55,6 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
     assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
 def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):
@@ -74,7 +72,6 @@ def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for
     assert (pages(site, since), workers_removed(site)) == ([], 0)
 
 
-@pytest.mark.sample(0)
 def test_the_waiting_commit_is_announced_and_the_printed_command_rolls_it_out(install):
     site = install()
     site.push("w")
@@ -107,7 +104,6 @@ def test_with_backstop_all_the_scaling_takes_the_workers(install):
     assert (workers_removed(site), site.automatic_runs) == (2, [])
 
 
-@pytest.mark.sample(2)
 @PROVIDERS
 @LEASES
 def test_a_commit_whose_control_plane_is_applied_last_takes_the_workers(install, provider, store):
@@ -136,7 +132,6 @@ def test_an_exempt_control_plane_may_have_finished_before_the_run_looks(install,
     assert workers_removed(site) == 2
 
 
-@pytest.mark.sample(0)
 def test_a_combined_commit_whose_control_plane_an_earlier_run_has_followed_takes_the_workers(install):
     site = install()
     site.push("cp")
@@ -146,7 +141,6 @@ def test_a_combined_commit_whose_control_plane_an_earlier_run_has_followed_takes
     assert (workers_removed(site), site.converged) == (2, True)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [1, 4])
 @pytest.mark.parametrize("has_later_commit", [False, True])
 def test_an_edit_continues_an_interrupted_rollout_only_at_the_same_worker_specs(install, removals, has_later_commit):
@@ -176,7 +170,6 @@ def test_a_continuation_leaves_a_worker_commit_that_follows_its_preflight(instal
     assert (workers_removed(site), run.exit) == (0, 3)
 
 
-@pytest.mark.sample(0)
 def test_an_interrupted_scaling_is_continued_without_the_workers(install):
     site = install()
     site.push_replicas("cp", 5)
@@ -222,7 +215,6 @@ def test_a_new_rollout_time_of_the_control_plane_takes_the_workers(install, monk
 
 
 @LEASES
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("replaces", [False, True])
 def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkeypatch, store, replaces):
     site = install(provider="kubeadm")
@@ -238,7 +230,6 @@ def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkey
 
 
 @LEASES
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("removals", [1, 4])
 def test_the_revert_of_a_combined_commit_finishes(install, store, removals):
     site = install(None)
@@ -286,7 +277,6 @@ def test_the_revert_of_a_worker_commit_still_waits_after_a_scaling(install):
     assert workers_removed(site) == 1
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("delay", ["hold", "window", "check", "check, and no event", "check after a lost pod"])
 def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_commit_waiting(install, delay):
     site = install(windows="03:00 3h" if delay == "window" else "")

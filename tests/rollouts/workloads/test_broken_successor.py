@@ -37,7 +37,6 @@ def test_healthy_workloads_hold_nothing_and_page_nobody():
     assert lab.records == []
 
 
-@pytest.mark.sample(0)
 def test_page_names_the_workload_its_pod_the_node_and_the_reason():
     lab = held(stuckAfter="4m")
     (page,) = lab.urgent
@@ -46,7 +45,6 @@ def test_page_names_the_workload_its_pod_the_node_and_the_reason():
         assert part in page.text
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("checked", [False, True])
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_ordinary_run_finishes_a_revert(pool, checked):
@@ -61,7 +59,6 @@ def test_ordinary_run_finishes_a_revert(pool, checked):
     assert lab.removed == [f"{pool}-1", f"{pool}-4"]
 
 
-@pytest.mark.sample(0)
 def test_broken_successor_does_not_become_the_baseline():
     lab = held()
     lab.crashing.add("w-5")
@@ -72,7 +69,6 @@ def test_broken_successor_does_not_become_the_baseline():
     assert lab.only_record["baseline"]["node"] == "w-1"
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("checked", [False, True])
 def test_machine_that_dies_meanwhile_is_repaired(checked):
     lab = held(checked=checked)
@@ -83,7 +79,6 @@ def test_machine_that_dies_meanwhile_is_repaired(checked):
     assert "w-2 has no baseline" in run.logged("baseline")
 
 
-@pytest.mark.sample(0)
 def test_printed_skip_accepts_the_loss_once():
     lab = held()
     lab.crashing.add("w-5")
@@ -111,7 +106,6 @@ def assert_names_the_workload_and_the_revert(text):
     assert "revert it" in text
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(
     ("pool", "dead", "seconds", "exit_code"),
     [
@@ -134,7 +128,6 @@ def test_cause_and_revert_are_still_shown_after_a_machine_dies(pool, dead, secon
         assert sum("shop/driver" in page.text for page in lab.urgent) == 1
 
 
-@pytest.mark.sample(0)
 def test_cause_outlasts_a_run_that_cannot_compare_until_a_comparison_passes():
     lab = held()
     lab.readable = False
@@ -150,7 +143,6 @@ def test_cause_outlasts_a_run_that_cannot_compare_until_a_comparison_passes():
     assert "shop/driver" not in lab.explain(run)
 
 
-@pytest.mark.sample(0)
 def test_cause_outlasts_a_run_that_is_refused():
     lab = held()
     lab.stop_run()

@@ -80,7 +80,6 @@ def assert_crash_holds(site, **arguments) -> None:
     assert permit_edits.status(site)["workloads"]["owed"] == ["Deployment shop/app"]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("between", [nothing, the_same_run_again, a_named_machine, a_repair, a_health_check, a_stop])
 def test_application_that_breaks_after_the_control_plane_holds_the_workers(site, between):
     roll_out(site, scope="control-plane")
@@ -90,13 +89,11 @@ def test_application_that_breaks_after_the_control_plane_holds_the_workers(site,
     assert permit_edits.status(site)["workloads"]["readAt"] == began_at
 
 
-@pytest.mark.sample(0)
 def test_named_machine_can_begin_the_rollout(site):
     roll_out(site, replaceMachine="w-1")
     assert_crash_holds(site)
 
 
-@pytest.mark.sample(0)
 def test_baseline_ends_with_the_last_scope_so_that_the_next_rollout_excuses_what_is_broken(site):
     roll_out(site, scope="control-plane")
     roll_out(site, scope="workers")

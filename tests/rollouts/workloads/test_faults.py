@@ -61,7 +61,6 @@ def baseline(lab):
 # A person's run
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("commit", ["revert", "commit"], ids=["revert", "correction"])
 def test_person_replaces_a_whole_pool_again_although_its_old_machine_set_is_gone(commit):
     lab, app = held_after("w-2", "w")
@@ -71,7 +70,6 @@ def test_person_replaces_a_whole_pool_again_although_its_old_machine_set_is_gone
     assert lab.removed == ["w-1", "w-2", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_revert_finishes_if_the_last_successor_fails_for_a_pod_on_an_earlier_one():
     lab = Stack("w")
     store = lab.apps.add("Deployment", "store")
@@ -100,7 +98,6 @@ def test_machine_that_was_up_to_date_from_the_start_shows_no_revert():
     assert lab.removed == ["cp-2"]
 
 
-@pytest.mark.sample(0)
 def test_higher_kubernetes_version_replaces_no_control_plane_machine_again():
     lab, _ = held_after("cp-3", "cp")
     lab.stop_run()
@@ -112,7 +109,6 @@ def test_higher_kubernetes_version_replaces_no_control_plane_machine_again():
     assert lab.removed == CONTROL_PLANE
 
 
-@pytest.mark.sample(0)
 def test_commit_during_a_persons_run_needs_another_one():
     lab, _ = held_after("cp-3", "cp")
     lab.after(30, lab.commit, "cp")
@@ -120,7 +116,6 @@ def test_commit_during_a_persons_run_needs_another_one():
     lab.assert_held(CONTROL_PLANE, "capi-rollout submit", "cp-4")
 
 
-@pytest.mark.sample(0)
 def test_second_broken_workload_holds_until_a_person_asks_again():
     lab, app = held_after("w-3", "w", workers=3)
     other = add_app(lab, "other")
@@ -134,7 +129,6 @@ def test_second_broken_workload_holds_until_a_person_asks_again():
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_correction_whose_successor_fails_costs_one_machine():
     lab, _ = held_after("w-3", "w", workers=3)
     agent = lab.apps.add("DaemonSet", "agent")
@@ -143,7 +137,6 @@ def test_correction_whose_successor_fails_costs_one_machine():
     lab.assert_held(["w-1", "w-2", "w-3", "w-4"], "shop/agent")
 
 
-@pytest.mark.sample(0)
 def test_stop_in_the_middle_of_a_revert_forgets_nothing():
     lab, app = held_after("w-3", "w", workers=3)
     lab.on_removal("w-6", app.heal)
@@ -154,7 +147,6 @@ def test_stop_in_the_middle_of_a_revert_forgets_nothing():
     assert lab.removed[3:] == ["w-4", "w-5", "w-6"]
 
 
-@pytest.mark.sample(0)
 def test_reverted_worker_goes_before_a_control_plane_that_the_fault_holds():
     lab, app = held_after("w-1", "w")
     lab.on_removal("w-3", app.heal)
@@ -165,7 +157,6 @@ def test_reverted_worker_goes_before_a_control_plane_that_the_fault_holds():
     assert lab.removed_at("cp-1") >= lab.removed_at("w-3") + 3 * MINUTE
 
 
-@pytest.mark.sample(0)
 def test_commit_that_finds_nothing_broken_makes_the_replaced_machines_old_again():
     lab = Stack("cp", "w", workers={"w": 2, "x": 1})
     app = add_app(lab)
@@ -178,7 +169,6 @@ def test_commit_that_finds_nothing_broken_makes_the_replaced_machines_old_again(
     lab.assert_held([*CONTROL_PLANE, "w-1", "cp-4"], "shop/app", "revert it")
 
 
-@pytest.mark.sample(0)
 def test_baseline_of_an_earlier_format_counts_every_machine_as_old():
     lab, _ = held_after("w-2", "w")
     lab.stop_run()
@@ -194,7 +184,6 @@ def test_baseline_of_an_earlier_format_counts_every_machine_as_old():
 # An automatic run
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("config", ["1", "unrelated"], ids=["revert", "bot"])
 def test_automatic_run_replaces_no_healthy_machine_and_makes_way_for_the_printed_command(config):
     with unattended() as (site, app):
@@ -216,7 +205,6 @@ def test_automatic_run_replaces_no_healthy_machine_and_makes_way_for_the_printed
         assert site.runs[-1].exit == 0
 
 
-@pytest.mark.sample(0)
 def test_run_that_a_person_submitted_before_the_commit_replaces_nothing_again():
     with unattended(controlPlaneTimeout="20m") as (site, app):
         site.on_removal("cp-2", site.submit)
@@ -231,7 +219,6 @@ def test_run_that_a_person_submitted_before_the_commit_replaces_nothing_again():
         assert site.active is run
 
 
-@pytest.mark.sample(0)
 def test_automatic_run_continues_by_itself_once_the_fault_is_over():
     with unattended() as (site, app):
         break_after_the_control_plane(site, app)
@@ -255,7 +242,6 @@ def test_automatic_run_keeps_a_successor_that_does_not_fail():
 # Messages
 
 
-@pytest.mark.sample(0)
 def test_submit_names_the_broken_workload_and_the_machines_that_go_again():
     lab, _ = held_after("w-2", "w", workers=3)
     lab.stop_run()
@@ -266,7 +252,6 @@ def test_submit_names_the_broken_workload_and_the_machines_that_go_again():
     assert re.search(r"shop/app\n.* again: w-4, w-5\n", preview(lab))
 
 
-@pytest.mark.sample(0)
 def test_no_revert_is_advised_once_the_pool_has_a_further_commit():
     lab, _ = held_after("w-2", "w")
     assert "revert it" in lab.advice()
@@ -280,7 +265,6 @@ def test_no_revert_is_advised_once_the_pool_has_a_further_commit():
     assert "revert" not in lab.advice()
 
 
-@pytest.mark.sample(0)
 def test_commit_to_another_pool_leaves_the_advice_to_revert():
     lab, _ = held_after("w-1", "cp", "w")
     lab.stop_run()
@@ -299,7 +283,6 @@ def broken_at_the_second_machine(lab, app):
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_workload_that_is_starting_at_the_first_survey_is_watched_once_it_works():
     lab = Stack("w", workers={"w": 3, "x": 1})
     app = add_app(lab, startup=MINUTE, recreates=True)
@@ -307,7 +290,6 @@ def test_workload_that_is_starting_at_the_first_survey_is_watched_once_it_works(
     broken_at_the_second_machine(lab, app)
 
 
-@pytest.mark.sample(0)
 def test_workload_without_pods_at_the_first_survey_is_watched_once_it_works():
     lab = Stack("w", workers={"w": 3, "x": 1})
     app = add_app(lab, replicas=0)
@@ -315,7 +297,6 @@ def test_workload_without_pods_at_the_first_survey_is_watched_once_it_works():
     broken_at_the_second_machine(lab, app)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("replicas", "is_held"), [(1, True), (0, False)])
 def test_new_workload_is_watched_only_once_a_survey_has_seen_it_work(replicas, is_held):
     lab = Stack("w", workers={"w": 3, "x": 1})
@@ -330,7 +311,6 @@ def test_new_workload_is_watched_only_once_a_survey_has_seen_it_work(replicas, i
     assert ("w-3" not in lab.removed) is is_held
 
 
-@pytest.mark.sample(0)
 def test_repair_run_that_leaves_nothing_to_do_ends_the_baseline():
     with unattended() as (site, _):
         site.push("w", boots=False)
@@ -344,7 +324,6 @@ def test_repair_run_that_leaves_nothing_to_do_ends_the_baseline():
         assert (site.runs[-1].exit, baseline(site)) == (0, {})
 
 
-@pytest.mark.sample(0)
 def test_stop_after_the_last_machine_ends_the_baseline():
     with unattended() as (site, _):
         site.push("w")

@@ -31,7 +31,6 @@ def test_commit_for_another_pool_releases_none_of_its_machines():
     lab.assert_held([*CONTROL_PLANE, *WORKERS, "cp-4"], "shop/app", "revert it")
 
 
-@pytest.mark.sample(0)
 def test_commit_releases_nothing_if_the_successor_is_the_first_to_go():
     lab, app = while_the_last_successor_starts("w")
     lab.stop_run()
@@ -42,7 +41,6 @@ def test_commit_releases_nothing_if_the_successor_is_the_first_to_go():
     lab.assert_held([*WORKERS, "w-6"], "shop/app")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("order", ["Oldest", "Newest"])
 def test_early_revert_finishes_once_a_pod_that_never_starts_has_had_its_time(order):
     lab = Stack("w")
@@ -59,7 +57,6 @@ def test_early_revert_finishes_once_a_pod_that_never_starts_has_had_its_time(ord
     assert sorted(lab.removed[3:]) == ["w-4", "w-5", "w-6"]
 
 
-@pytest.mark.sample(0)
 def test_commit_releases_nothing_because_the_workloads_were_unreadable_for_a_moment():
     lab = Stack("cp", "w", workers={"w": 3, "x": 1})
     app = add_app(lab)

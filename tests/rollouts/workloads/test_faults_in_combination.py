@@ -18,7 +18,6 @@ from tests.support.workload_cluster import everywhere
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("skipped_check", ["", "ControlPlaneIsStable"])
 def test_no_worker_goes_again_if_its_successor_would_be_newer_than_the_held_control_plane(skipped_check):
     lab, _ = held_after("w-2", "w")
@@ -44,7 +43,6 @@ def test_machine_that_an_outdated_machine_set_creates_during_a_fault_is_old():
     assert "revert it" in lab.advice()
 
 
-@pytest.mark.sample(0)
 def test_turning_the_comparison_off_ends_the_hold_although_a_node_test_works_nowhere():
     lab = Stack("w", workers={"w": 2, "x": 1})
     lab.on_removal("w-1", add_app(lab).crash)
@@ -55,7 +53,6 @@ def test_turning_the_comparison_off_ends_the_hold_although_a_node_test_works_now
     lab.rerun(preconditions="").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_run_that_was_queued_before_a_second_workload_broke_replaces_nothing_again():
     with unattended() as (site, app):
         other = add_app(site, "other")
@@ -73,7 +70,6 @@ def test_run_that_was_queued_before_a_second_workload_broke_replaces_nothing_aga
         assert "cp-5" in site.removed
 
 
-@pytest.mark.sample(0)
 def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
     with unattended() as (site, app):
         break_after_the_control_plane(site, app)
@@ -86,7 +82,6 @@ def test_automatic_run_that_restarts_without_its_lease_replaces_nothing_again():
         assert site.removed == CONTROL_PLANE
 
 
-@pytest.mark.sample(0)
 def test_commit_while_a_successor_starts_its_pods_finds_no_fault():
     lab = Stack("w", workers={"w": 3, "x": 1})
     lab.apps.add("DaemonSet", "agent", startup=2 * MINUTE)
@@ -103,7 +98,6 @@ def test_commit_while_a_successor_starts_its_pods_finds_no_fault():
     lab.assert_held(["w-1", "w-2", "w-3", "w-4"], "shop/app", "revert it")
 
 
-@pytest.mark.sample(0)
 def test_last_old_worker_that_its_machine_set_recreates_during_a_fault_is_old():
     lab, _ = held_after("w-1", "w")
     lab.stop_run()
@@ -115,7 +109,6 @@ def test_last_old_worker_that_its_machine_set_recreates_during_a_fault_is_old():
     assert "revert it" in lab.advice()
 
 
-@pytest.mark.sample(0)
 def test_commit_that_finds_no_fault_makes_machines_old_although_a_replacement_is_always_open():
     lab = Stack("w", workers={"w": 3, "x": 1, "y": 1})
     app = add_app(lab)
@@ -132,7 +125,6 @@ def test_commit_that_finds_no_fault_makes_machines_old_although_a_replacement_is
     assert [name for name in lab.removed if name != "y-1"] == ["w-1", "w-2", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab = Stack("w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -143,7 +135,6 @@ def test_run_after_a_stop_and_a_revert_ends_what_was_accepted():
     lab.assert_held([], "dns")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("commit", ["commit", "revert"], ids=["another commit", "the same commit"])
 def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
     lab = Stack("w", workers={"w": 2})
@@ -166,7 +157,6 @@ def test_what_was_accepted_ends_although_no_run_has_seen_the_revert(commit):
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
     lab = Stack("cp", "w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -176,7 +166,6 @@ def test_what_was_accepted_lasts_through_a_stop_and_every_pool_of_its_rollout():
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_what_was_accepted_for_one_pool_does_not_cover_a_later_commit_to_another():
     lab = Stack("w", workers={"w": 1})
     lab.apps.fail_test("dns", everywhere)

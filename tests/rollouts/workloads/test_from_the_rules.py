@@ -154,7 +154,6 @@ def test_ceph_daemon_whose_id_is_the_name_of_its_node_holds(daemon, old, new):
     assert loss.waiver_name == f"shop/rook-ceph-{daemon}-{old}"
 
 
-@pytest.mark.sample(0)
 def test_revert_replaces_two_broken_successors_that_have_the_names_of_their_predecessors():
     lab = Kubelets("cp")
     lab.servers.keeps_hostnames = True

@@ -137,7 +137,6 @@ def test_rook_leftover_needs_no_namesake_but_an_osd_holds(app, suffix, removed):
     assert len(lab.removed) == removed
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("is_waiting", [False, True])
 def test_all_pods_are_listed_at_most_once_for_each_permit_and_once_at_the_end(is_waiting):
     lab = Stack("cp", "w", timings=METAL, workers={"w": 2})

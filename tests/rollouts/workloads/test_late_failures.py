@@ -101,7 +101,6 @@ def held(pool="w", **options):
     return lab
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("pool", "static"), [("w", False), ("cp", True)])
 def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool, static):
     lab = held(pool, static=static)
@@ -115,7 +114,6 @@ def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool,
             assert part in advice
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("stop_after", [1, 250])
 def test_stop_forgets_nothing(stop_after):
     lab = broken()
@@ -143,7 +141,6 @@ def test_static_pod_that_disappears_holds():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("pool", "order"), [("cp", ""), ("w", "Oldest"), ("w", "Newest")])
 @pytest.mark.parametrize("both", [True, False])
 def test_revert_replaces_both_successors_against_their_original_baselines(pool, order, both):
@@ -160,7 +157,6 @@ def test_revert_replaces_both_successors_against_their_original_baselines(pool, 
     assert sorted(lab.baselines.values()) == sorted(first)
 
 
-@pytest.mark.sample(0)
 def test_revert_keeps_the_working_successor_while_its_own_first_one_is_broken():
     lab = broken("cp")
     del lab.lives["cp-5"]
@@ -173,7 +169,6 @@ def test_revert_keeps_the_working_successor_while_its_own_first_one_is_broken():
     assert lab.removed == ["cp-1", "cp-2", "cp-4"]
 
 
-@pytest.mark.sample(0)
 def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry():
     lab = broken()
     lab.commit("cp")
@@ -188,7 +183,6 @@ def test_revert_of_both_scopes_begins_with_the_broken_workers_and_needs_no_retry
     assert lab.removed[5:] == ["w-4", "w-5", "cp-4", "cp-5", "cp-6"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_corrected_commit_still_waits(pool):
     lab = held(pool)
@@ -199,7 +193,6 @@ def test_corrected_commit_still_waits(pool):
     assert len(lab.removed) == 2
 
 
-@pytest.mark.sample(0)
 def test_printed_skips_and_the_waiver_end_the_hold():
     lab = held()
     for _ in range(2):
@@ -210,7 +203,6 @@ def test_printed_skips_and_the_waiver_end_the_hold():
     held().rerun(waive="workload/shop/driver").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_record_that_is_opened_again_repeats_no_hook():
     class WithHooks(WithWorkloads, Hooked):
         pass
@@ -224,14 +216,12 @@ def test_record_that_is_opened_again_repeats_no_hook():
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2", "w-3"]
 
 
-@pytest.mark.sample(0)
 def test_deleted_daemon_set_holds_nothing():
     lab = held()
     lab.has_daemon_set = False
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_hold_ends_once_the_container_has_recovered():
     lab = broken()
     lab.lives = {"w-4": [MINUTE] * 3}
@@ -240,7 +230,6 @@ def test_hold_ends_once_the_container_has_recovered():
     assert "it keeps restarting" in run.logged("workload")
 
 
-@pytest.mark.sample(0)
 def test_machine_that_dies_meanwhile_is_repaired():
     lab = held()
     faults.cut_power(lab, "w-3")
@@ -248,7 +237,6 @@ def test_machine_that_dies_meanwhile_is_repaired():
     assert lab.removed == ["w-1", "w-2", "w-3"]
 
 
-@pytest.mark.sample(0)
 def test_successor_that_has_gone_is_forgotten():
     lab = Restarting("w")
     lab.run().succeeded()
@@ -273,7 +261,6 @@ def test_unreadable_successor_holds():
     assert lab.removed == removed
 
 
-@pytest.mark.sample(0)
 def test_restarts_at_startup_and_one_later_add_no_wait():
     def duration(lab, lives):
         lab.startup_restarts = 4
@@ -285,7 +272,6 @@ def test_restarts_at_startup_and_one_later_add_no_wait():
     assert duration(Restarting("cp", "w"), [MINUTE]) == duration(Restarting("cp", "w"), [])
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("pause", "removed"), [(MINUTE, 3), (20 * MINUTE, 6)])
 def test_successors_of_a_finished_rollout_hold_another_one_for_a_while(pause, removed, monkeypatch):
     monkeypatch.setattr(passed, "WATCH_AFTER_ROLLOUT", timedelta(minutes=15))

@@ -41,7 +41,6 @@ def test_a_revert_takes_no_healthy_machine_while_the_broken_one_is_in_a_pool_tha
     assert (lab.run(pools="x").exit, lab.reverted) == (0, ["x-3"])
 
 
-@pytest.mark.sample(0)
 def test_a_run_of_the_control_plane_between_two_pools_forgets_no_workload():
     lab, app = after_the_first_pool()
     assert lab.run(scope="control-plane").exit == 0

@@ -36,7 +36,6 @@ def taint(lab, where=is_upgraded):
 each_fault = pytest.mark.parametrize("fault", [break_dns, taint])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("test", TESTS)
 def test_failed_test_holds_until_its_printed_waiver_is_used(test):
     lab = workers()
@@ -56,7 +55,6 @@ def is_worker(host):
     return not host.is_control_plane
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("test", TESTS)
 def test_test_that_fails_on_the_old_nodes_of_one_pool_holds_nothing_and_is_named(test):
     lab = workers()
@@ -144,7 +142,6 @@ LOGS = {
 }
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("log", LOGS)
 def test_log_without_a_current_pass_holds(log):
     lab = workers()
@@ -191,7 +188,6 @@ def test_revert_replaces_the_successor(fault):
     assert lab.removed == ["w-1", "w-3"]
 
 
-@pytest.mark.sample(1)
 @each_fault
 def test_successor_of_a_revert_owes_what_the_original_node_had(fault):
     lab = workers()
@@ -241,7 +237,6 @@ def test_new_taint_holds_until_it_is_waived(effect):
     lab.rerun(waive=TAINT_WAIVER).succeeded()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("key", "effect", "nodes"),
     [

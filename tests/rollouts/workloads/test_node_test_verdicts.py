@@ -64,7 +64,6 @@ def print_no_dns(lab):
     lab.apps.edit_log = lambda _host, text: re.sub(r".* dns .*\n", "", text)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("blind", "waived"),
     [
@@ -132,7 +131,6 @@ def test_one_ready_node_that_passes_is_enough():
     lab.run().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_repair_does_not_wait_for_a_test_that_works_nowhere():
     lab = Stack("w")
     deny_by_default(lab)
@@ -143,7 +141,6 @@ def test_repair_does_not_wait_for_a_test_that_works_nowhere():
     lab.assert_held(["w-1"], "pass on no Ready Node")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_skip_lets_a_commit_fix_the_network_and_keeps_the_other_tests(is_stopped):
     lab = Stack("w")
@@ -160,7 +157,6 @@ def test_skip_lets_a_commit_fix_the_network_and_keeps_the_other_tests(is_stopped
     lab.assert_held(["w-1", "w-2"], waiver("dns"))
 
 
-@pytest.mark.sample(0)
 def test_skip_lasts_for_one_rollout():
     lab = Stack("w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -181,7 +177,6 @@ def breaks_after_the_first_machine(*nodes):
     return lab
 
 
-@pytest.mark.sample(0)
 def test_old_node_that_stops_passing_holds_the_others_until_it_is_accepted():
     lab = breaks_after_the_first_machine("cp-2")
     lab.assert_held(["w-1"], "on cp-2 get no answer from cluster DNS")
@@ -190,7 +185,6 @@ def test_old_node_that_stops_passing_holds_the_others_until_it_is_accepted():
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_explain_after_a_stop_names_the_test_that_an_old_node_owes():
     lab = breaks_after_the_first_machine("cp-2")
     lab.stop_run()
@@ -200,7 +194,6 @@ def test_explain_after_a_stop_names_the_test_that_an_old_node_owes():
     assert "capi-rollout doctor" in text
 
 
-@pytest.mark.sample(0)
 def test_stored_baseline_that_knows_no_node_test_excuses_none():
     lab = Stack("w")
     lab.apps.fail_test("dns", named("cp-2"))
@@ -218,12 +211,10 @@ def test_failing_node_may_itself_go():
     assert breaks_after_the_first_machine("w-2").runs[0].exit == 0
 
 
-@pytest.mark.sample(0)
 def test_failing_node_does_not_go_while_one_fails_that_no_replacement_cures():
     breaks_after_the_first_machine("w-2", "cp-2").assert_held(["w-1"])
 
 
-@pytest.mark.sample(0)
 def test_failing_node_does_not_go_while_a_workload_is_owed():
     lab = Stack("w")
     app = lab.apps.add("Deployment", "app", selector={CONTROL_PLANE: ""}, tolerates_all=True)
@@ -241,7 +232,6 @@ def test_second_check_alone_lets_no_other_machine_go_for_a_failing_node(monkeypa
     assert "[invariant]" in lab.runs[-1].log
 
 
-@pytest.mark.sample(0)
 def test_revert_after_a_failing_node_went_replaces_both_successors():
     lab = Stack("w")
     lab.on_removal("w-1", lab.apps.fail_test, "dns", named("w-2", "w-5"))
@@ -250,7 +240,6 @@ def test_revert_after_a_failing_node_went_replaces_both_successors():
     assert sorted(lab.removed) == ["w-1", "w-2", "w-4", "w-5"]
 
 
-@pytest.mark.sample(0)
 def test_failing_node_goes_first_by_the_printed_command():
     lab = breaks_after_the_first_machine("w-3")
     lab.assert_held(["w-1"], "w-3 cluster.x-k8s.io/delete-machine=true")
@@ -263,14 +252,12 @@ def test_successor_of_a_failing_node_owes_what_that_passed_when_the_rollout_bega
     breaks_after_the_first_machine("w-2", "w-5").assert_held(["w-1", "w-2"], "w-5", waiver("dns"))
 
 
-@pytest.mark.sample(0)
 def test_accepted_failure_is_not_required_of_the_successor():
     lab = breaks_after_the_first_machine("w-3", "w-6")
     lab.skip_as_advised()
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_control_plane_that_breaks_the_old_nodes_is_reverted():
     lab = Stack("cp", "w")
     lab.apps.fails = lambda host, test: test == "api" and host.name[0] == "w" and any(map(is_upgraded, lab.apps.nodes))
@@ -280,7 +267,6 @@ def test_control_plane_that_breaks_the_old_nodes_is_reverted():
     assert lab.removed == ["cp-1", "cp-4"]
 
 
-@pytest.mark.sample(0)
 def test_skip_of_a_successor_that_broke_later_is_needed_once():
     lab = Stack("w")
     lab.on_removal("w-2", lab.apps.fail_test, "dns", named("w-4"))
@@ -319,7 +305,6 @@ def flap(lab, test, where, period, bad_seconds):
     lab.apps.fails = fails
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("period", "bad_seconds"), [(21, 11), (600, 180), deep(240, 190), deep(1800, 120)])
 @pytest.mark.parametrize("pools", [deep(("w",)), ("cp", "w")])
 def test_test_that_flaps_on_all_nodes_holds_nothing(period, bad_seconds, pools):
@@ -335,7 +320,6 @@ def test_test_that_flaps_on_one_host_holds_not_its_successor():
     lab.run(10 * MINUTE).succeeded()
 
 
-@pytest.mark.sample(0)
 def test_flapping_that_begins_on_all_nodes_during_the_rollout_holds_no_successor():
     lab = Stack("w", timings=METAL)
     lab.on_removal("w-1", flap, lab, "resolver", everywhere, 45, 30)
@@ -352,7 +336,6 @@ def test_flapping_on_the_old_nodes_excuses_no_successor_that_never_passes():
     lab.assert_held(["w-1"], waiver("resolver"))
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("period", "bad_seconds"), [(600, 180), (90, 15), deep(240, 190)])
 def test_successor_that_relapses_holds_and_pages_until_it_is_reverted(period, bad_seconds):
     lab = Stack("w", workers={"w": 4}, timings=SLOW)
@@ -375,17 +358,14 @@ def outage_after_the_second_removal(where):
     return lab.removed_at("w-3") - began[0]
 
 
-@pytest.mark.sample(0)
 def test_one_relapse_delays_the_next_machine_by_ten_minutes():
     assert 10 * MINUTE < outage_after_the_second_removal(named("w-4")) < 13 * MINUTE
 
 
-@pytest.mark.sample(0)
 def test_outage_of_all_nodes_is_no_relapse():
     assert outage_after_the_second_removal(everywhere) < 4 * MINUTE
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "skew",
     [lambda _: 900, lambda _: -900, lambda host: -900 * is_old(host), lambda host: -900 * host.is_control_plane],

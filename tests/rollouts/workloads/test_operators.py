@@ -39,7 +39,6 @@ def test_lost_instance_holds_across_a_stop():
     assert lab.removed == ["w-1"]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "resolve", [lambda nodes: nodes.update({"db-1": "w-4"}), lambda nodes: nodes.pop("db-1")], ids=["back", "given up"]
 )
@@ -51,7 +50,6 @@ def test_hold_ends_with_the_instance_or_its_claim_and_returns_for_the_next(resol
     assert "shop/db-2" in lab.explain(run)
 
 
-@pytest.mark.sample(0)
 def test_revert_costs_no_further_instance():
     lab = held()
     lab.stop_run()

@@ -34,7 +34,6 @@ def test_fault_of_a_repair_that_begins_the_rollout_is_owed():
     assert lab.removed == ["cp-1"]
 
 
-@pytest.mark.sample(0)
 def test_bad_commit_to_a_pool_that_is_finished_costs_one_machine():
     lab = WithApplication("cp", "w")
     lab.run(until=lambda: "w-1" in lab.removed)
@@ -47,7 +46,6 @@ def test_bad_commit_to_a_pool_that_is_finished_costs_one_machine():
     assert lab.removed == ["cp-1", "cp-2", "cp-3", "w-1", "cp-4"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("change", "removed"), [({"config": "before"}, 6), ({"version": "v1.35.9"}, 3)])
 def test_pool_that_was_replaced_whole_can_go_back_but_not_upgrade(change, removed):
     lab = WithApplication("cp")
@@ -60,7 +58,6 @@ def test_pool_that_was_replaced_whole_can_go_back_but_not_upgrade(change, remove
     assert len(lab.removed) == removed
 
 
-@pytest.mark.sample(0)
 def test_restore_that_renews_every_machines_age_lifts_no_hold():
     lab = WithApplication("cp", "w")
     lab.breaks_with("cp-4")
@@ -75,7 +72,6 @@ def test_restore_that_renews_every_machines_age_lifts_no_hold():
     assert lab.removed == ["cp-1"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("ready_seconds", "is_held"), [(150, True), (240, False)])
 def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     lab = WithApplication("cp")
@@ -85,7 +81,6 @@ def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     assert (lab.removed == ["cp-1"]) is is_held
 
 
-@pytest.mark.sample(0)
 def test_revert_replaces_the_successor_of_a_repair():
     lab = WithApplication("w")
     lab.break_node("w-1")
@@ -98,7 +93,6 @@ def test_revert_replaces_the_successor_of_a_repair():
     lab.rerun(20 * MINUTE).succeeded()
 
 
-@pytest.mark.sample(0)
 def test_machine_is_not_held_by_its_own_drain_after_a_delay():
     class Drained(WithApplication, Hooked):
         drained_at = None
@@ -117,7 +111,6 @@ def test_machine_is_not_held_by_its_own_drain_after_a_delay():
     lab.run(45 * MINUTE, workersTimeout="3h").succeeded()
 
 
-@pytest.mark.sample(0)
 def test_worker_that_awaits_the_upgrade_is_named_as_a_cycle():
     lab = WithApplication(workers={"w": 2})
     for pool in ("cp", "w"):
@@ -147,7 +140,6 @@ def test_rollout_that_never_began_leaves_no_baseline():
     assert len(lab.removed) == 4
 
 
-@pytest.mark.sample(0)
 def test_run_with_nothing_to_replace_does_not_succeed_while_a_workload_is_owed():
     lab = WithApplication("w")
     lab.breaks_with("w-6")

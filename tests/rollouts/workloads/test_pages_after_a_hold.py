@@ -26,7 +26,6 @@ def held(pool, seconds):
     return site
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("held_for", [40 * 60, 2 * HOUR])
 def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
@@ -45,7 +44,6 @@ def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
     site.end_processes()
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_workload_that_works_again_pages_nobody(pool):
     site = held(pool, 2 * HOUR)
@@ -57,7 +55,6 @@ def test_workload_that_works_again_pages_nobody(pool):
     site.end_processes()
 
 
-@pytest.mark.sample(0)
 def test_failed_read_that_has_ended_pages_no_second_time():
     site = Site(preconditions="workloads")
     site.readable = False
@@ -83,7 +80,6 @@ def test_comparison_that_never_comes_after_a_hold_pages_again():
     site.end_processes()
 
 
-@pytest.mark.sample(0)
 def test_revert_whose_successor_is_broken_too_pages_again():
     site = held("cp", 2 * HOUR)
     site.crashing.add("cp-5")

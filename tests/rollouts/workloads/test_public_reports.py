@@ -40,7 +40,6 @@ def test_kernel_that_breaks_vxlan_costs_one_machine(pools):
     assert f"Pods on {successor} cannot reach other Nodes" in lab.advice()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("test", "pools", "cause"),
     [("resolver", ("cp", "w"), "resolver"), ("kubelet", ("cp", "w"), "kubelet"), ("clock", ("w",), "clock")],
@@ -75,7 +74,6 @@ def test_new_token_issuer_that_crashes_pods_on_other_nodes_costs_one_machine():
     assert "Deployment shop/web" in lab.advice()
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("replicas", [deep(1), 2, deep(5)])
 def test_application_that_is_killed_after_a_minute_costs_at_most_two_more_machines(replicas):
     lab = upgraded("w")

@@ -39,7 +39,6 @@ class Database(WithWorkloads, WithAnOperator):
         return self.removed[self.removed_before :]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("pools", "order", "broken", "expected"),
     [
@@ -58,7 +57,6 @@ def test_revert_takes_the_broken_successor_first_and_then_follows_the_order(pool
     assert lab.urgent[pages:] == []
 
 
-@pytest.mark.sample(0)
 def test_budget_of_two_lets_no_healthy_machine_go_before_the_broken_one():
     lab = Database("wx", "x-3")
     lab.run(900)
@@ -72,7 +70,6 @@ def test_budget_of_two_lets_no_healthy_machine_go_before_the_broken_one():
     assert lab.reverted == ["x-3", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_healthy_successor_whose_comparison_fails_for_a_pod_elsewhere_does_not_go_first():
     lab = Database("wx", "x-3")
     lab.plan("w-3", boot=120)
@@ -83,7 +80,6 @@ def test_healthy_successor_whose_comparison_fails_for_a_pod_elsewhere_does_not_g
     assert lab.reverted == ["x-3", "w-3"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("moment", ["starting", "ready"])
 def test_revert_after_a_stop_before_the_fault_was_seen(moment):
     lab = Database("wx", "x-3")
@@ -93,7 +89,6 @@ def test_revert_after_a_stop_before_the_fault_was_seen(moment):
     assert lab.reverted == ["x-3", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_revert_that_is_stopped_in_the_middle_finishes():
     lab = Database("wx", "x-3")
     lab.run(1500)
@@ -103,7 +98,6 @@ def test_revert_that_is_stopped_in_the_middle_finishes():
     assert lab.reverted == ["x-3", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_two_pools_with_broken_successors_do_not_wait_for_each_other():
     lab = Database("wx", "w-3", "x-3")
     lab.run(900, maxConcurrentUnavailable="2")
@@ -112,7 +106,6 @@ def test_two_pools_with_broken_successors_do_not_wait_for_each_other():
     assert lab.reverted == ["w-3", "x-3"]
 
 
-@pytest.mark.sample(0)
 def test_pool_whose_next_machine_is_broken_precedes_one_whose_controller_takes_a_healthy_one():
     lab = Database("wx", "x-3")
     lab.run(1500)
@@ -122,7 +115,6 @@ def test_pool_whose_next_machine_is_broken_precedes_one_whose_controller_takes_a
     assert lab.reverted[0] == "x-3"
 
 
-@pytest.mark.sample(0)
 def test_run_waits_without_a_timeout_while_the_broken_pool_soaks():
     lab = Database("wx", "x-3")
     soak = canary("x", soak="30m")
@@ -132,7 +124,6 @@ def test_run_waits_without_a_timeout_while_the_broken_pool_soaks():
     assert lab.reverted == ["x-3", "w-3", "w-4"]
 
 
-@pytest.mark.sample(0)
 def test_revert_that_covers_the_control_plane_still_begins_with_the_broken_successor():
     lab = Database(("cp", "w", "x"), "x-3")
     lab.run(2400)

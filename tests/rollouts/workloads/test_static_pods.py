@@ -62,7 +62,6 @@ def skip(lab):
     assert Terminal(lab).run(f"capi-rollout {command} --yes").exit == 0
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("options", [{}, {"broken": ("kube-scheduler",), "crashes": True}], ids=["absent", "crashing"])
 def test_bad_release_costs_one_machine_and_its_revert_finishes(options):
     lab = held(**options)
@@ -78,7 +77,6 @@ def test_bad_release_costs_one_machine_and_its_revert_finishes(options):
     assert lab.removed == ["cp-1", "cp-4"]
 
 
-@pytest.mark.sample(0)
 def test_successor_of_a_dead_machine_needs_the_components_of_its_peers():
     lab = held_without_a_baseline()
     advice = lab.explain(lab.runs[0])
@@ -88,7 +86,6 @@ def test_successor_of_a_dead_machine_needs_the_components_of_its_peers():
     assert lab.removed == list(OLD)
 
 
-@pytest.mark.sample(0)
 def test_revert_finishes_without_a_baseline():
     lab = held_without_a_baseline()
     lab.stop_run()
@@ -98,7 +95,6 @@ def test_revert_finishes_without_a_baseline():
     assert lab.removed == ["cp-1", "cp-4"]
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("hold", [held, held_without_a_baseline])
 def test_skip_accepts_the_loss_on_one_machine(hold):
     lab = hold()
@@ -115,14 +111,12 @@ def test_component_that_was_broken_on_the_old_node_is_still_required():
     assert lab.removed == ["cp-1"]
 
 
-@pytest.mark.sample(0)
 def test_component_that_no_node_runs_is_not_required():
     lab = WithStaticPods("cp", broken=("kube-scheduler",))
     lab.bad_nodes = {f"cp-{number}" for number in range(1, 7)}
     lab.run().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_printed_waiver_lets_a_commit_remove_a_static_pod():
     lab = held(broken=("haproxy",))
     lab.bad_nodes |= {"cp-5", "cp-6"}
@@ -132,7 +126,6 @@ def test_printed_waiver_lets_a_commit_remove_a_static_pod():
     assert lab.removed == list(OLD)
 
 
-@pytest.mark.sample(0)
 def test_unreachable_api_server_leads_to_the_revert():
     lab = held()
     lab.readable = False

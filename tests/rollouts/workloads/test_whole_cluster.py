@@ -51,7 +51,6 @@ def of_revision(number):
 
 
 @each_failure
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", KINDS)
 def test_workload_that_breaks_holds_the_next_machine(kind, life):
     lab, _ = held(kind, life)
@@ -66,7 +65,6 @@ def test_workload_whose_pods_cannot_start_holds():
     lab.assert_held(["w-1"], "shop/app", "ContainerCreating")
 
 
-@pytest.mark.sample(0)
 def test_workload_with_one_working_pod_holds_nothing():
     lab, app = bystander()
     meanwhile(lab, 10, app.stick)
@@ -80,7 +78,6 @@ def test_nothing_holds_without_the_precondition():
     lab.run(preconditions="").succeeded()
 
 
-@pytest.mark.sample(1)
 @each_failure
 def test_hold_ends_once_the_workload_works(life):
     lab, app = broken(life=life)
@@ -103,7 +100,6 @@ def test_cluster_that_cannot_be_read_holds():
     lab.assert_held(["w-1"], "timed out")
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize(("life", "removed"), [(15 * MINUTE, ["w-1", "w-2"]), (FLAPPING, ["w-1"])])
 def test_crashing_is_judged_against_how_the_workload_behaved_before(life, removed):
     lab, app = bystander(life=lambda _: 15 * MINUTE)
@@ -113,7 +109,6 @@ def test_crashing_is_judged_against_how_the_workload_behaved_before(life, remove
     assert lab.removed == removed
 
 
-@pytest.mark.sample(0)
 def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nodes():
     lab = Stack("w")
     lab.apps.add("DaemonSet", "agent", life=lambda pod: MINUTE if on_upgraded_nodes(pod) else 15 * MINUTE)
@@ -126,7 +121,6 @@ def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nod
 # How long it lasts
 
 
-@pytest.mark.sample(0)
 @each_failure
 def test_hold_lasts_across_a_stop_and_a_new_commit(life):
     lab, _ = held(life=life)
@@ -137,7 +131,6 @@ def test_hold_lasts_across_a_stop_and_a_new_commit(life):
 
 
 @each_failure
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("lost_at", [11, BOOT + 2 * MINUTE])
 def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab, _ = broken(life=life)
@@ -146,7 +139,6 @@ def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(1)
 @each_failure
 def test_workload_that_breaks_between_two_runs_holds_the_second(life):
     lab, app = bystander()
@@ -178,7 +170,6 @@ def test_hold_lasts_across_a_continuation_and_pages():
         lab.end_processes()
 
 
-@pytest.mark.sample(0)
 def test_workload_that_breaks_between_two_rollouts_holds_nothing():
     lab, app = bystander()
     lab.run().succeeded()
@@ -197,7 +188,6 @@ def held_at_the_end(life):
     return lab
 
 
-@pytest.mark.sample(0)
 @each_failure
 def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab = held_at_the_end(life)
@@ -205,7 +195,6 @@ def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_fault_at_the_last_machine_holds_the_success_across_a_stop():
     lab = held_at_the_end(DEAD)
     lab.rerun(3 * MINUTE)
@@ -230,7 +219,6 @@ def test_fault_at_the_last_control_plane_machine_holds_the_workers():
 # What holds nothing
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("remedy", [lambda app: app.delete(), lambda app: app.scale(0)], ids=["deleted", "zero"])
 def test_hold_ends_if_the_workload_is_deleted_or_wants_no_pods(remedy):
     lab, app = broken()
@@ -260,7 +248,6 @@ def test_scaling_excuses_nothing(sizes):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_workload_that_is_scaled_to_zero_for_one_permit_holds_the_next():
     lab, app = broken(workers=3)
     lab.after(A_WHILE, app.scale, 0)
@@ -308,7 +295,6 @@ def test_new_workload_holds_nothing(works_for):
 
 
 @each_failure
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("kind", KINDS)
 def test_workload_that_worked_until_its_template_changed_holds_nothing(kind, life):
     lab, app = bystander(kind, recreates=kind == "Deployment")
@@ -327,7 +313,6 @@ def test_excuse_lasts_across_a_stop():
 
 
 @each_failure
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
 @pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
@@ -337,7 +322,6 @@ def test_rollout_restart_lifts_no_hold(kind, at, life):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_second_rollout_restart_while_the_new_pod_is_ready_lifts_no_hold():
     lab, app = broken(life=FLAPPING)
     meanwhile(lab, 3 * MINUTE, app.rollout_restart)
@@ -361,7 +345,6 @@ def test_new_template_after_the_break_excuses_nothing(life):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_new_template_between_two_runs_excuses_nothing():
     lab, app = bystander(recreates=True)
     lab.run(MINUTE)
@@ -373,7 +356,6 @@ def test_new_template_between_two_runs_excuses_nothing():
     lab.assert_held(["w-1"], "shop/app")
 
 
-@pytest.mark.sample(0)
 def test_new_template_that_worked_excuses_no_later_break():
     lab, app = bystander(workers=3)
     meanwhile(lab, 10, app.deploy)
@@ -383,7 +365,6 @@ def test_new_template_that_worked_excuses_no_later_break():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
-@pytest.mark.sample(0)
 @each_failure
 def test_new_template_that_cures_the_workload_ends_the_hold(life):
     lab, app = bystander()
@@ -396,7 +377,6 @@ def test_new_template_that_cures_the_workload_ends_the_hold(life):
 # Ways out
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("waiver", ["workload/shop/app", "workload/shop/*"])
 def test_waiver_ends_the_hold(waiver):
     lab, _ = held()
@@ -406,7 +386,6 @@ def test_waiver_ends_the_hold(waiver):
     lab.rerun(waive=waiver).succeeded()
 
 
-@pytest.mark.sample(0)
 @each_failure
 def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab, _ = held(life=life, workers=3)
@@ -416,7 +395,6 @@ def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab.rerun().succeeded()
 
 
-@pytest.mark.sample(0)
 def test_skip_reaches_the_active_run():
     lab, _ = broken()
     lab.after(A_WHILE, lab.skip_as_advised)
@@ -424,7 +402,6 @@ def test_skip_reaches_the_active_run():
     assert lab.removed_at("w-2") > A_WHILE
 
 
-@pytest.mark.sample(0)
 def test_skip_accepts_nothing_that_breaks_later():
     lab, _ = broken(workers=3)
     other = lab.apps.add("Deployment", "other", selector={POOL: "x"})
@@ -434,7 +411,6 @@ def test_skip_accepts_nothing_that_breaks_later():
     lab.assert_held(["w-1", "w-2"], "shop/other")
 
 
-@pytest.mark.sample(0)
 def test_skip_ends_with_its_rollout():
     lab, app = held()
     lab.skip_as_advised()
@@ -451,7 +427,6 @@ def heal_without_upgraded_nodes(lab, app):
     lab.schedule_when(lambda: not any(host.is_upgraded for host in lab.apps.nodes), app.heal)
 
 
-@pytest.mark.sample(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 @pytest.mark.parametrize("count", [1, deep(2), 3])
 def test_revert_finishes_however_many_machines_were_replaced(pool, count):

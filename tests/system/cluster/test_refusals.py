@@ -129,7 +129,6 @@ CASES: dict[str, tuple[tuple[str, str], Object, Object, str]] = {
 }
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("case", CASES)
 def test_preflight_exits_3_if_the_cluster_has_unsafe_settings_or_the_hold_annotation(
     management: Management, talos: str, case: str

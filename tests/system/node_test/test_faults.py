@@ -94,7 +94,6 @@ def test_each_fault_of_a_service_fails_only_its_own_test_on_its_own_node(tmp_pat
                 assert process.wait(timeout=2) == 0
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("version", "rule", "detail"),
     [

@@ -217,7 +217,6 @@ def assert_accepted(command: str) -> None:
     found.make_context("", words)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("prepare", SITUATIONS, ids=lambda each: each.__name__)
 def test_altered_sentences_change_no_command_warning_or_json(prepare: Callable[[Enforced], None]) -> None:
     with played(prepare) as lab:

@@ -87,7 +87,6 @@ def test_stdout_failure_tests_cover_every_command_except_those_that_set_up() -> 
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(11)
 @pytest.mark.parametrize("line", SPEAKS)
 def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run, line: str) -> None:
     with open("/dev/full", "w") as full:
@@ -96,7 +95,6 @@ def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run,
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(11)
 @pytest.mark.parametrize("line", SPEAKS)
 def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, closed_pipe: IO[str], line: str) -> None:
     code, said = ended(line, closed_pipe)

@@ -72,7 +72,6 @@ def test_reader_may_read_logs_only_in_the_tests_namespace(connected):
     assert not connected.workload.allows("capi-rollout-reader", asked | {"namespace": "shop"})
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "keys", [{"preconditions": {"nodeTest": False}}, {"preconditions": ON, "clusters": [cluster(enforce=False)]}]
 )

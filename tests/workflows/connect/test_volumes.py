@@ -20,7 +20,6 @@ def doctor_row(world):
     return row
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("unguarded", "choice", "key"),
     [

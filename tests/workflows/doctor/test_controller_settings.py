@@ -52,7 +52,6 @@ FROM_SECRET = {"name": "ARGO_NAMESPACED", "valueFrom": {"secretKeyRef": {"name":
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("config", "container", "result", "named"),
     [
@@ -140,7 +139,6 @@ PINNED = defaults(
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("config", "result", "named"),
     [

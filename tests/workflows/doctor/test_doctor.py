@@ -260,7 +260,6 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("result", "case"),
     [("bad", case) for case in BAD] + [("unknown", case) for case in UNKNOWN],

@@ -99,7 +99,6 @@ CASES: dict[str, tuple[str, Change, int]] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("named", CASES)
 def test_doctor_names_each_broken_part_of_enforce_mode_setup(doctor: Run, cluster: Installation, named: str) -> None:
     check, change, expected = CASES[named]
@@ -143,7 +142,6 @@ def node(name: str, labels: dict[str, str], **spec: object) -> dict[str, Any]:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("cordoned", "argo", "warned"),
     [

@@ -34,7 +34,6 @@ def set_label(cluster: Installation, label: str) -> None:
     cluster.the("Namespace", "argo")["metadata"]["labels"] = {f"pod-security.kubernetes.io/{mode}": level}
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("label", "config", "result", "named"),
     [
@@ -62,7 +61,6 @@ def test_executor_setting_is_judged_by_the_labels_of_the_namespace(
     assert named in seen, seen
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("label", "restricted", "applied", "results"),
     [

@@ -130,7 +130,6 @@ def test_last_step_of_a_fleet_only_pings(make_pass, cluster, outside, folder, mo
     assert (cluster.seen, outside.requests) == ([], [("GET", PING, None)])
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("receiver", ["webhook", "nobody"])
 def test_expiry_is_announced_once_or_stops_the_ping(make_pass, doctor, cluster, outside, folder, receiver):
     cluster.apply(configured(folder, remediation={"enabled": True}, notify={"receiver": receiver}))

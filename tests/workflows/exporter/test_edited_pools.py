@@ -72,7 +72,6 @@ def refusal(*flags: str) -> str:
 
 
 @every_form
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("path", "old", "new"),
     [
@@ -110,7 +109,6 @@ def test_edit_is_refused_if_the_config_has_changed_too() -> None:
 
 
 @every_form
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("path", "old", "new"), [(WORKERS, "replicas: 2", "replicas: 7"), (CONTROL_PLANE, "-one", "-2")]
 )
@@ -132,7 +130,6 @@ def test_change_that_nothing_tells_from_an_edit_is_exported_once_the_pools_have_
     assert run() == 0
 
 
-@pytest.mark.sample(2)
 @every_form
 def test_edit_is_kept_once_the_config_says_the_same() -> None:
     edit(WORKERS, "replicas: 2", "replicas: 7")
@@ -142,7 +139,6 @@ def test_edit_is_kept_once_the_config_says_the_same() -> None:
     assert run() == 0
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("overlay", ["checksums in git", "none in git"], indirect=True)
 @pytest.mark.parametrize(("bumped", "code"), [([WORKERS], 3), ([SITE], 0), ([SITE, WORKERS, CONTROL_PLANE], 0)])
 def test_committed_bump_is_an_edit_unless_it_includes_the_config(bumped: list[Path], code: int) -> None:

@@ -12,7 +12,6 @@ from tests.support.cli.fixtures import Run, folder, run  # noqa: F401 - the fixt
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("overlay", "namespace", "first"),
     [

@@ -173,7 +173,6 @@ def test_export_reports_skipped_validation_if_talosctl_is_missing_or_broken(
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("real")
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "patch",
     [

@@ -37,7 +37,6 @@ def warnings(old: dict, new: dict) -> list[str]:
     return [line for line in replacement_warnings(changes) if line.startswith("warning: ")]
 
 
-@pytest.mark.sample(6)
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [

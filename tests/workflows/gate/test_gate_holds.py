@@ -29,7 +29,6 @@ def open_gate(lab: Enforced, machine: str) -> int:
     return lab.cli("gate", "open", "--reason", "repair", "--machine", machine).exit_code
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("fault", "minutes"), [(faults.not_ready, 15), (extra_faults.pressure, 60)])
 def test_faulty_machine_under_a_failing_check_is_advised_replace_and_an_override_still_works(
     lab: Enforced, fault, minutes: int

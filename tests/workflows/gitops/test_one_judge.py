@@ -118,7 +118,6 @@ def errors(found: Found) -> set[str]:
 
 
 @pytest.mark.usefixtures("branch")
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("case", EDITS)
 def test_both_commands_report_an_edit_alike(case: str) -> None:
     edit = EDITS[case]
@@ -140,7 +139,6 @@ def test_plan_names_kept_disks_once_for_all_pools() -> None:
 
 
 @pytest.mark.usefixtures("branch")
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=[pytest.mark.deep] * (seed >= 12)) for seed in range(100)])
 def test_verify_fails_wherever_the_plan_or_a_check_of_the_export_does(seed: int) -> None:
     chance = random.Random(seed)
@@ -238,7 +236,6 @@ def start_metal3(folder: Path, manifests: str, **keys: object) -> None:
     committed(folder)
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("modes", "waivers", "levels"),
     [

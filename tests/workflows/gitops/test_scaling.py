@@ -34,7 +34,6 @@ def lines_executed(folder: Path) -> int:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_number_of_python_lines_that_verify_executes_grows_linearly_with_repository_size(
     layout: Callable[[int], Files], tmp_path: Path

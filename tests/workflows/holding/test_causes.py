@@ -34,7 +34,6 @@ CAUSES = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("cause", CAUSES)
 def test_status_says_gate_down_and_plan_fails(run, installed, cause):
     provider, edit = CAUSES[cause]

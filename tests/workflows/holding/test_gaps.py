@@ -90,7 +90,6 @@ def document(run, *words):
     return json.loads(run(*words, "-o", "json").stdout)
 
 
-@pytest.mark.sample(5)
 @pytest.mark.parametrize("case", LIVE)
 def test_fault_is_reported_before_anything_changes(run, installed, case):
     provider, keys, edit = LIVE[case]
@@ -104,7 +103,6 @@ def test_fault_is_reported_before_anything_changes(run, installed, case):
     assert plan["exit"] == Exit.REFUSED
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("provider", "account"),
     [
@@ -275,7 +273,6 @@ def test_correction_does_not_count_for_a_change_in_the_same_range(tmp_path):
     assert not plan.clusters[0].enforced
 
 
-@pytest.mark.sample(13)
 @pytest.mark.parametrize("by_class", [False, True])
 @pytest.mark.parametrize(
     ("kind", "version", "provider", "fails"),

@@ -37,7 +37,6 @@ def rows(run, *checks):
     return chosen
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("provider", LINES)
 @pytest.mark.parametrize("is_named", [True, False])
 def test_an_upgrade_of_the_provider_needs_no_edit_and_no_export(run, upgraded, provider, is_named):
@@ -77,7 +76,6 @@ def test_no_command_advises_a_provider_while_both_have_left_their_finalizers(run
         assert "set controlPlaneProvider" not in said
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("provider", "version", "result"),
     [

@@ -169,7 +169,6 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("talos_version", "os_image", "tag"),
     [

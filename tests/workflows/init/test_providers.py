@@ -68,7 +68,6 @@ GATED_DELETE: dict[str, tuple[Callable[[Installation], object], str]] = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", GATED_DELETE)
 def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_plane_provider(
     run: Run, community: Installation, case: str
@@ -136,7 +135,6 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     assert (entry["name"], entry["rollout"]["strategy"]["rollingUpdate"]["maxUnavailable"]) == ("gpu", 1)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 0), ("other", 3)])
 def test_rehearse_command_refuses_only_an_unsupported_control_plane(
     run: Run, folder: Path, provider: str, code: int

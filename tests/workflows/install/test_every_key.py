@@ -187,7 +187,6 @@ def edited(config, path, value):
     return config
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("cluster", "verdicts"),
     [("talos", VERDICTS), ("kubeadm", WITH_KUBEADM)],

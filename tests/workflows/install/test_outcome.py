@@ -74,7 +74,6 @@ def disabled_namespace(cluster):
     )
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("bundle", [False, True])
 @pytest.mark.parametrize(
     ("keys", "edit", "expected"),
@@ -115,7 +114,6 @@ def test_controller_is_restarted_without_a_gate_if_nothing_is_pending(install, r
     assert restarted == ["cluster-api-controller"]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("pool", ["homelab-cp", "homelab-workers"])
 def test_restart_waits_for_the_gate_if_a_rollout_is_pending(install, cluster, restarted, pool):
     commit(cluster, pool)
@@ -136,7 +134,6 @@ def open_pool(cluster):
     permit_edits.patch(cluster.simulation, overrides={"Cluster/homelab": {"by": "alice", "reason": "test"}})
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("keys", "effect", "is_restarted"),
     [

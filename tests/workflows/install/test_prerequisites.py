@@ -61,7 +61,6 @@ def test_init_lists_the_same_upgrades(run: Run, cluster: Installation) -> None:
     assert_in_order(run("init", *IMAGE).stderr)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("controller", "version", "advice"),
     [

@@ -67,7 +67,6 @@ def test_both_commands_say_that_the_other_stop_rule_is_ignored(run, install):
         assert output.count("stopUntilSubmit") == 1
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("fails", [False, True])
 def test_nothing_that_starts_a_run_is_applied_before_the_gate(run, install, cluster, monkeypatch, fails):
     export_in_watch_mode(run, bundle=True)

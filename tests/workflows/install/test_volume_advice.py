@@ -27,7 +27,6 @@ def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_pending", [True, False])
 def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_pending):
     if is_pending:

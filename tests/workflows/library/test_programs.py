@@ -42,7 +42,6 @@ ADDED = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("added", ADDED)
 @pytest.mark.parametrize("in_the_file", [None, {BEFORE: [NOTIFY]}], ids=["alone", "beside a hook of the file"])
 def test_cli_export_refuses_to_drop_the_hooks_of_a_program(added: str, in_the_file: Any, run: Run) -> None:

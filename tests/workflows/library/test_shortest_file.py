@@ -42,7 +42,6 @@ def safeguards(rehearsal: dict) -> tuple[bool, bool]:
     return rehearsal["enforce"], any("[workload]" in line["text"] for line in rehearsal["lines"])
 
 
-@pytest.mark.sample(1)
 def test_healthy_upgrade_takes_one_machine_at_a_time_and_names_what_it_assumed(shortest: Path | Site) -> None:
     run = simulate(shortest)
     assert (run.outcome, run.most_down) == ("succeeded", 1)
@@ -52,13 +51,11 @@ def test_healthy_upgrade_takes_one_machine_at_a_time_and_names_what_it_assumed(s
     assert any("capi-rollout connect" in step for step in run.not_simulated)
 
 
-@pytest.mark.sample(1)
 def test_image_that_never_boots_costs_one_machine(shortest: Path | Site) -> None:
     run = simulate(shortest, faults=[Fault.never_boots("lab-cp-1")])
     assert (run.outcome, run.replaced, run.most_down) == ("failed", ("lab-cp-1",), 1)
 
 
-@pytest.mark.sample(1)
 def test_release_that_breaks_a_daemon_set_costs_one_machine(shortest: Path | Site) -> None:
     run = simulate(shortest, faults=[Fault.broken_daemon_set()])
     assert (run.outcome, run.replaced) == ("held", ("lab-cp-1",))
@@ -69,7 +66,6 @@ def test_power_loss_gives_no_warning_about_preconditions_which_a_test_cannot_cha
     assert (run.outcome, run.pools) == ("failed", ("control-plane",) * 3)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("keys", "expected"),
     [

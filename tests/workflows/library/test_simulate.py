@@ -106,7 +106,6 @@ def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site,
 
 
 @pytest.mark.filterwarnings("error::UserWarning")
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("config", "arguments", "reason"),
     [
@@ -209,7 +208,6 @@ def test_host_that_is_switched_off_stops_the_rollout(site):
 WINDOW, APPROVAL = {"windows": ["sat 22:00 6h"]}, {"approval": {"beforeWorkers": True}}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("wait", "approve_after"), [(WINDOW, None), (APPROVAL, None), (APPROVAL, "72h")])
 def test_dead_machine_is_replaced_only_once_the_wait_is_over(site, wait, approve_after):
     config = site(hooks={"beforeMachine": [hook("a")]}, **wait)
@@ -234,7 +232,6 @@ def test_two_dead_machines_end_a_waiting_run(site):
     assert run.duration < timedelta(hours=1)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("enabled", [False, True])
 def test_parameter_alone_enables_no_remediation(site, enabled):
     config = site(remediation={"enabled": enabled})
@@ -251,7 +248,6 @@ def test_remediation_only_reboots_unless_the_file_asks_for_more(site):
     assert simulate(site(remediation=enabled, parameters={"remediate": "reboot-delete"}), faults=faults, **ONE)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("keys", "arguments", "warning"),
     [
@@ -313,7 +309,6 @@ LARGE_CONTROL_PLANE = {"controlPlane": {"name": "cp", "replicas": 5}}
 ROOK = {"storage": [{"kind": "rook", "disks": "wiped"}], "argo": {"deadline": "100h"}}
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("cluster", "keys", "pool", "warning"),
     [
@@ -351,7 +346,6 @@ def test_routine_notes_of_export_are_no_warnings(site, recwarn):
     assert not recwarn.list
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("function", "warning"),
     [(lambda: False, "returned False"), (lambda node: None, "takes node"), (lambda prepared: None, "empty prepared")],
@@ -375,7 +369,6 @@ def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
 WORKLOADS = {"workloads": True, "localVolumes": True}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("changed", "first"), [(["web"], "web-1"), (None, "lab-cp-1")])
 def test_broken_daemon_set_costs_one_machine(site, changed, first):
     faults = [Fault.broken_daemon_set()]

@@ -91,7 +91,6 @@ ALLOWED = [
 ]
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("change", ALLOWED)
 def test_allowed_change_is_in_the_export_and_the_python_api_and_in_no_other_file(change: str) -> None:
     configure(change)

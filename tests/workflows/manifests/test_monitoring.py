@@ -134,7 +134,6 @@ LIMITED = {"max_concurrent_clusters": 2}
 WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
 def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_other_times(
     promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any

@@ -152,7 +152,6 @@ def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> Non
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("windows", "expected"),
     [

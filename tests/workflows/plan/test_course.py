@@ -33,7 +33,6 @@ BUSY_SITE = {
 }
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize(
     ("pool", "cluster", "settings", "by", "command"),
     [

@@ -25,7 +25,6 @@ def warns(ahead: RunPreview) -> bool:
     return any(each.level is Level.WARNING and "argo.deadline" in str(each) for each in collect_plan_notices(ahead))
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])
 def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
     """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""

@@ -74,7 +74,6 @@ def test_plan_and_the_run_agree_on_whether_and_why_a_rollout_cannot_start():
 HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "template", "revert", "revert a minor"]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("change", HEALTHY)
 def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, seed):

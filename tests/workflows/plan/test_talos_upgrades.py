@@ -175,7 +175,6 @@ def test_a_member_whose_configuration_cannot_be_read_holds_the_run(lab: Live, mo
     assert lab.removed == []
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("failing", "is_limited"), [("cp-4", False), ("cp-6", True), ("w-2", True)])
 def test_a_failed_run_limits_its_advice_to_revert_once_the_last_old_member_has_left(
     lab: Live, failing: str, is_limited: bool
@@ -198,7 +197,6 @@ def analysis(lab: Live, folder: Path, after: Object) -> RangeAnalysis:
     return analyze_git_range(str(folder), "HEAD")
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("successor", "revision", "waive", "levels"),
     [

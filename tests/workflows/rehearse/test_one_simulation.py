@@ -47,7 +47,6 @@ def hook(name: str) -> dict[str, Any]:
     return {"name": name, "templateRef": {"name": "ops", "template": name}}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("cluster", "keys", "expected"),
     [

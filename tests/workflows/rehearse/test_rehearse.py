@@ -263,7 +263,6 @@ def test_rehearsal_names_its_hooks_and_replaces_one_machine_at_a_time_with_them(
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
 def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     run: Run, cluster: Cluster, folder: Path, api: str
@@ -297,7 +296,6 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("flags", ["--enforce", "--no-enforce", "--enforce --api v1beta1"])
 def test_kubeadm_cluster_is_simulated_with_a_kubeadm_control_plane(run: Run, folder: Path, flags: str) -> None:
     path = written(folder, SNAPSHOT | {"controlPlaneProvider": "kubeadm", "workers": [{"name": "one", "replicas": 1}]})

@@ -146,7 +146,6 @@ def test_rehearsal_does_not_remediate_without_the_credential() -> None:
     assert prepared(blueprint_of(site)).parameters.max_remediations == 0
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(3))
 def test_healthy_rehearsal_reports_no_rule(seed: int, capsys: pytest.CaptureFixture[str]) -> None:
     assert EXAMPLE_PARAMETERS["syncPeriod"] == RECOMMENDED_PERIOD

@@ -50,7 +50,6 @@ def failed_hook() -> Report:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["healthy", "failed_hook"])
 def test_report_of_six_machines_matches_golden_file_and_has_at_most_30_lines(
     name: str, request: pytest.FixtureRequest

@@ -39,7 +39,6 @@ def report(simulation: Person, name: str = "") -> Report:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("scenario", ["healthy", "second-failure", "stuck-drain", "thirteen", "blind"])
 def test_text_and_markdown_reports_match_golden_file(scenario: str, tmp_path: Path) -> None:
     found = report(ended(scenario, tmp_path))

@@ -86,7 +86,6 @@ def printed(now: Situation) -> str:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) -> None:
     now = reader(SITUATIONS[name]()).poll()

@@ -91,7 +91,6 @@ def test_current_format_is_read_if_the_lease_also_holds_the_same_data_in_the_leg
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("moment", RUNNING)
 def test_run_resumes_from_a_lease_written_by_the_previous_release(moment: str) -> None:
     """Check that a run resumes from the previous release's Lease: that release rebooted a stuck machine at minute 38,

@@ -48,7 +48,6 @@ def stolen(world: Simulation) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted-while-it-waited"])
 def test_run_waits_for_lease_held_by_another_run_and_acquires_it_when_that_run_ends(restart: bool) -> None:
     bench = hung()
@@ -89,7 +88,6 @@ LOSSES: dict[str, Callable[[Simulation], None]] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("restart", [False, True], ids=["one-pod", "restarted"])
 @pytest.mark.parametrize("loss", LOSSES)
 def test_losing_lease_stops_all_remediation(loss: str, restart: bool) -> None:

@@ -85,7 +85,6 @@ def told(form: Notify, url: str, folder: Path) -> dict[str, list[Message]]:
     return dict(to.tries)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("form", "mark"), [(Notify.WEBHOOK, b'"repeat": true'), (Notify.NTFY, b"(again)")])
 def test_notification_is_sent_again_and_marked_as_a_repeat_if_the_step_was_killed_while_sending_it(
     form: Notify, mark: bytes, tmp_path: Path

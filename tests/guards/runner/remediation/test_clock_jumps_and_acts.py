@@ -62,7 +62,6 @@ def test_clock_jump_does_not_make_slow_boot_look_stuck(jump: timedelta) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("jump", JUMPS[1:2] + JUMPS[-1:], ids=str)
 def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
     bench = jumping(jump, 20)
@@ -73,7 +72,6 @@ def test_clock_jump_does_not_cause_earlier_reboot(jump: timedelta) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("jump", [timedelta(seconds=31), timedelta(hours=-1)], ids=str)
 def test_clock_jump_restarts_the_wait_before_a_stuck_machine_is_rebooted(jump: timedelta) -> None:
     """Check that a clock jump ten seconds before the machine would count as stuck (minute 38) restarts its timer.

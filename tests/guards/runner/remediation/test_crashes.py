@@ -76,7 +76,6 @@ def assert_safe(bench: Bench, ending: Result) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(
     ("step", "heals"),

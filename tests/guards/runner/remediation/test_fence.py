@@ -181,7 +181,6 @@ def test_lease_still_being_renewed_is_not_taken_over_after_its_workflow_ended() 
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("phase", "nodes", "sentence"),
     [

@@ -19,7 +19,6 @@ NEW = {"workers": f"{WORKERS}-4", "control-plane": f"{CONTROL_PLANE}-4"}
 BOTH = pytest.mark.parametrize("step", NEW)
 
 
-@pytest.mark.sample(1)
 @BOTH
 def test_run_succeeds_after_one_reboot_fixes_stuck_machine(step: str) -> None:
     bench = Bench(step).roll()
@@ -31,7 +30,6 @@ def test_run_succeeds_after_one_reboot_fixes_stuck_machine(step: str) -> None:
     assert not bench.simulation.etcd_quorum_lost
 
 
-@pytest.mark.sample(1)
 @BOTH
 def test_machine_still_stuck_after_reboot_is_deleted_and_replaced(step: str) -> None:
     bench = Bench(step).roll()
@@ -101,7 +99,6 @@ def test_machine_is_deleted_only_after_being_unreachable_for_the_whole_stuck_aft
     assert deleted[0] - silent[0] >= 30 * MINUTE
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("fault", "reboots", "deletes", "sentence"),
     [

@@ -113,7 +113,6 @@ def test_machine_does_not_count_as_rebooted_if_a_different_host_answers_at_its_a
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("step", [1, -1, 3_600, 3 * 86_400])
 def test_machine_that_ignored_the_reboot_is_not_deleted_even_if_its_reported_boot_time_shifts(step: int) -> None:
     bench = Bench(parameters={"stuckAfter": "10m"}).roll()

@@ -68,7 +68,6 @@ def refused(step: str, stuck: str, lever: Lever, **parameters: str) -> Bench:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(("rule", "lever"), ON_A_WORKER, ids=range(len(ON_A_WORKER)))
 def test_blocked_worker_remediation_names_rule_in_status_message(rule: str, lever: Lever) -> None:
     bench = refused("workers", WORKER, lever)

@@ -26,7 +26,6 @@ def stale_member(world: Simulation, name: str, address: str) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", [f"{CONTROL_PLANE}-2", f"{CONTROL_PLANE}-3", NEW])
 @pytest.mark.parametrize("heals", [True, False], ids=["would-heal", "broken"])
 def test_no_remediation_while_etcd_lists_member_without_machine(name: str, heals: bool) -> None:

@@ -34,7 +34,6 @@ def test_run_with_expired_talos_credential_still_succeeds() -> None:
     assert "[credential]" in result.sentence
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("minute", [0, 10])
 @pytest.mark.parametrize("how", SPOIL)
 def test_no_talos_request_is_sent_with_unusable_credential(

@@ -23,7 +23,6 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(6)
 @pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
 def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(play, name: str) -> None:
@@ -33,7 +32,6 @@ def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(p
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(6)
 @pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
 def test_failure_of_every_scenario_can_be_read_at_a_glance(play, name: str) -> None:

@@ -60,7 +60,6 @@ def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_timeline_is_the_same_with_v1beta1_and_v1beta2_and_contains_no_secret(name: str) -> None:
     new, old = played(name), played(name, "v1beta1")
@@ -178,7 +177,6 @@ def random_world(random: Random, seed: int) -> Simulation:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_random_healthy_cluster_completes_without_budget_violation(seed: int) -> None:
     print(REPLAY.format(seed=seed))
@@ -229,7 +227,6 @@ def strike_beside_a_deletion(simulation: Simulation, random: Random) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("blow", [strike, strike_beside_a_deletion])
 def test_run_fails_at_the_first_poll_after_a_second_machine_goes_down(

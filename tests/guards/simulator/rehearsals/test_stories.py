@@ -46,7 +46,6 @@ def test_each_remediation_rule_without_a_rehearse_scenario_appears_in_a_test_fil
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
 def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scenario(rule: str) -> None:
     fault, played = FAULTS_BY_RULE[rule], story(rule)
@@ -60,7 +59,6 @@ def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scen
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
 def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_definition(name: str) -> None:
     fault, played = FAULTS[name], story(name)

@@ -31,7 +31,6 @@ def listed() -> dict[str, dict]:
     return {row["name"]: row for row in json.loads(output.getvalue())}
 
 
-@pytest.mark.sample(10)
 @pytest.mark.parametrize("name", scenario_names())
 def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     rehearsal, row = by_default(name), listed()[name]
@@ -41,7 +40,6 @@ def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     assert ("enforce: false" in render_summary(rehearsal)) == (name in WATCH_MODE)
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("rule", FAULTS_BY_RULE)
 def test_rehearsal_of_a_rule_shows_that_rule(rule: str) -> None:
     name = FAULTS_BY_RULE[rule].name
@@ -63,7 +61,6 @@ def test_volume_keeps_all_but_one_copy() -> None:
     assert by_default("storage-rebuild").copies.fewest == 2
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["late-nodes", "restored"])
 def test_enforce_flag_puts_a_scenario_of_watch_mode_under_the_gate(name: str) -> None:
     assert example(name, given={"enforce": "true"}).enforce
@@ -75,7 +72,6 @@ def test_remediation_of_the_listed_kind_completes_the_rollout(name: str) -> None
     assert any("delet" in text for text in acts) == (name == "delete-after-reboot")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", [0, 1])
 def test_table_and_log_agree_on_a_scale_down(seed: int) -> None:
     played = rehearse_scenario("scaled", seed)

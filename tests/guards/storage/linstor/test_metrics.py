@@ -65,7 +65,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.sample(7)
 @pytest.mark.parametrize("policy", ["Delete", "Evacuate"])
 @pytest.mark.parametrize("fault", FAULTS)
 def test_metrics_lead_to_the_same_verdict_as_the_api(linstor, client, fault, policy):

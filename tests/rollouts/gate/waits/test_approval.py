@@ -160,7 +160,6 @@ def test_lease_stays_renewed_for_over_a_week_while_awaiting_approval() -> None:
     assert days_ahead() <= 0
 
 
-@pytest.mark.sample(0)
 def test_run_sends_exactly_one_notification_that_asks_for_approval() -> None:
     cluster, sent = Cluster("w"), []
     cluster.receiver = SimpleNamespace(send=sent.append)

@@ -85,7 +85,6 @@ def test_broken_machine_is_not_removed_while_a_health_check_fails() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(0)
 def test_health_check_of_one_pool_also_delays_the_start_of_the_next_pools_rollout() -> None:
     cluster = Checked("a", "b", "c", workers={"a": 1, "b": 2, "c": 2}, check=replace(CHECK, pool="workers/b"))
     cluster.rebuilds("b")

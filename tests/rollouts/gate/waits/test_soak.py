@@ -41,7 +41,6 @@ def test_run_still_times_out_if_a_machine_created_after_a_soak_period_never_beco
     assert cluster.seconds - cluster.grants[1].at > 300
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("changed", [("w",), ("a", "w")], ids=["same pool", "next pool"])
 def test_a_new_run_neither_skips_nor_restarts_a_soak(changed: tuple[str, ...]) -> None:
     cluster = Cluster(*changed, workers={"a": 1, "w": 2})

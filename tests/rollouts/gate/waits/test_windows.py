@@ -42,7 +42,6 @@ def test_machines_are_down_only_inside_the_windows() -> None:
     assert pages(cluster) == []
 
 
-@pytest.mark.sample(0)
 def test_waiting_for_next_weeks_maintenance_window_does_not_count_towards_the_runs_deadline() -> None:
     cluster = metal("cp")
     cluster.run(windows="mon 00:00 25m", deadline="2h", **TIMEOUTS).succeeded()

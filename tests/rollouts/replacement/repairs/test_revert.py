@@ -57,7 +57,6 @@ def test_run_after_a_revert_replaces_the_stuck_machine_without_opening_a_second_
     assert (lab.removed, lab.most_records, lab.records) == ([f"{pool}-1", f"{pool}-4"], 1, [])
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("pool", "hold"),
     [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL), ("w", LONG_SOAK)],
@@ -104,7 +103,6 @@ def test_permit_to_remove_a_new_machine_that_was_never_ready_is_revoked_when_it_
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("fails_later", [False, True], ids=["still Ready", "NotReady again"])
 def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_has_been_ready(pool, fails_later):
     lab = Lab(pool)
@@ -119,7 +117,6 @@ def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_h
 
 
 @both_pools
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
 def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_the_machine_was_once_ready(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"

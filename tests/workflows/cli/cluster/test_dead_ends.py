@@ -17,7 +17,6 @@ def printed(lab: Enforced) -> str:
     return "\n".join(commands_in(lab.cli("explain").stdout))
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("timeout", ["10m", "45m"], ids=["remedies of the run", "remedies of the CLI"])
 def test_explain_leads_out_of_a_stuck_deletion_and_offers_nothing_that_would_change_nothing(
     lab: Enforced, tmp_path: Path, timeout: str

@@ -78,7 +78,6 @@ def test_brake_command_does_not_pause_an_exempt_worker_pool_and_reports_that_it_
     assert ("exempt" in done.stderr) == (not paused)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("others", [True, False])
 @pytest.mark.parametrize("strategy", [{"strategy": "OnDelete"}, {"max_surge": 1}])
 def test_plan_predicts_the_runs_result_for_a_pool_with_an_unsupported_rollout_strategy(
@@ -113,7 +112,6 @@ def test_stop_command_does_not_claim_that_the_gate_blocks_an_exempt_control_plan
     assert "exempt" in text
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("key", [{"controlPlane": True}, {"machineDeployments": ["homelab-workers"]}])
 def test_rehearse_command_succeeds_for_an_exempt_pool_with_max_surge_1(
     run: Run, folder: Path, key: dict[str, object]

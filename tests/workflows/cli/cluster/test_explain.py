@@ -109,7 +109,6 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_explain_leads_with_the_cause_and_keeps_lines_short_and_commands_apart(lab: Enforced, name: str) -> None:
     prepare, cause, phrase = SITUATIONS[name]
@@ -136,7 +135,6 @@ HOLDS: dict[str, Callable[[Enforced], None]] = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("rule", HOLDS)
 def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforced, rule: str) -> None:
     HOLDS[rule](lab)
@@ -241,7 +239,6 @@ def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_g
     assert "gate close --cluster homelab" in lab.cli("explain").stdout
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("code", "state"), [("255", "has lost the pod"), ("1", "is ending")])
 def test_explain_does_not_say_that_a_run_without_its_pod_continues(lab: Enforced, code: str, state: str) -> None:
     lab.commit(FIRST)

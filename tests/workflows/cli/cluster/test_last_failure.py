@@ -96,7 +96,6 @@ def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_r
     assert " submit --" in text
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("code", "message", "command"),
     [
@@ -146,7 +145,6 @@ def test_explain_shows_the_stored_remedies_for_machines_only_until_one_changes(l
     assert own() == [("argo logs of-the-hook", "nothing")]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("change", ["a machine", "the time"])
 @pytest.mark.parametrize(
     "action",

@@ -113,7 +113,6 @@ CASES: dict[str, Change] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seen", CASES)
 def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
     doctor: Run, cluster: Installation, seen: str

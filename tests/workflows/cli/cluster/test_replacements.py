@@ -76,7 +76,6 @@ def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_acti
     assert "[replacement]" in opened.stderr
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("readable", [True, False])
 def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_finished(
     lab: Enforced, run: Run, folder: Path, readable: bool
@@ -145,7 +144,6 @@ def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_suc
     assert commands_in(lab.cli("explain").stdout) == [retry, stop, retry]  # for a bad spec, and for a bad host
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
 def test_status_shows_no_time_estimate_once_a_health_check_has_been_failing_for_a_long_time(
     lab: Enforced, minutes: int, estimated: bool

@@ -27,7 +27,6 @@ def world(monkeypatch: pytest.MonkeyPatch) -> World:
     return serve(World().cluster("w1", "w2", "w3"), monkeypatch)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("active", [True, False], ids=["held by a check", "without a run"])
 def test_explain_starts_with_missing_copies_and_keeps_the_rest(lab: Enforced, world: World, active: bool) -> None:
     lab.commit(FIRST)

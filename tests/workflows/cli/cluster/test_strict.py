@@ -211,7 +211,6 @@ CASES: dict[str, Change] = {
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("seen", CASES)
 def test_doctor_reports_what_weakens_strict(doctor: Run, cluster: Installation, seen: str) -> None:
     assert problems(doctor, "protect")[1] == []

@@ -280,7 +280,6 @@ CLEAR = {
 }  # fmt: skip
 
 
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("case", UNREAD)
 def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, *UNREAD[case]))
@@ -290,7 +289,6 @@ def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) ->
     assert [text for text in outputs(found) if NONE in text] == []
 
 
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("case", UNREAD)
 def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
     before, after = UNREAD[case]
@@ -298,7 +296,6 @@ def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
     assert (found.exit, found.unread, found.clusters, found.insights) == (0, (), (), ())
 
 
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("case", CLEAR)
 def test_change_that_cannot_reach_a_machine_gets_the_all_clear(case: str, tmp_path: Path) -> None:
     before, after, status = CLEAR[case]
@@ -396,7 +393,6 @@ LIBRARY = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("more", "after", "status"),
     [
@@ -416,7 +412,6 @@ def test_rendered_chart_is_understood_unless_helm_sees_less_than_the_applier(
     assert statuses(of_files(analyze_git_range(str(tmp_path), "HEAD", tool("helm")))) == dict.fromkeys(after, status)
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("action", "values", "status"),
     [

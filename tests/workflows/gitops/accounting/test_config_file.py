@@ -43,7 +43,6 @@ def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = Fal
     return of_files(analyze_git_range(str(folder), "HEAD"))
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("case", EDITS)
 def test_setting_of_machines_is_rejected_until_it_is_exported(case: str, folder: Path) -> None:
     found = planned(folder, *EDITS[case])
@@ -55,7 +54,6 @@ def test_setting_of_machines_is_rejected_until_it_is_exported(case: str, folder:
     assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("case", EDITS)
 def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, folder: Path) -> None:
     (folder / "rollout.yaml").rename(folder / "site.yaml")
@@ -65,7 +63,6 @@ def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, fol
     assert [(each.rule, each.commands[0].split()[1]) for each in found.insights] == [("unread", "export")]
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("case", ["version", "size", "name", "template", "patch", "setting of runs"])
 def test_error_cites_the_edited_line(case: str, folder: Path) -> None:
     path, old, new = EDITS.get(case, ("rollout.yaml", "monitoring: false", "monitoring: true"))
@@ -109,7 +106,6 @@ BREAKING_EDITS = {
 }
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("cause", BREAKING_EDITS)
 def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
     plan = planned(folder, *BREAKING_EDITS[cause])

@@ -44,7 +44,6 @@ def test_variable_that_is_escaped_for_flux_is_applied_as_it_is(tmp_path: Path) -
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("applier", "subnet", "more", "is_refused"),
     [

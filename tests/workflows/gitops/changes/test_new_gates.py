@@ -56,7 +56,6 @@ def refused() -> list[str]:
     return errors
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("tool", TOOLS)
 def test_gate_must_arrive_before_an_upgrade(tool: str) -> None:
     begin(tool)

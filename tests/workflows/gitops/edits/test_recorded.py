@@ -38,7 +38,6 @@ def may_not_know(one):
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(3)
 @pytest.mark.parametrize("file", FILES)
 def test_plan_agrees_with_the_controllers_on_a_sample_of_each_verdict(file):
     edits = recorded(file)

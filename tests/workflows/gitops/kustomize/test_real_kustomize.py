@@ -59,7 +59,6 @@ def _name(item: dict[str, Any]) -> tuple[Any, ...]:
     return item.get("apiVersion"), item.get("kind"), metadata.get("namespace", ""), metadata.get("name")
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     "first", [pytest.param(first, marks=() if first < 90 else pytest.mark.deep) for first in range(0, SEEDS, BATCH)]
 )

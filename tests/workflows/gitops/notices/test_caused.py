@@ -41,7 +41,6 @@ def errors(files: RangeAnalysis) -> list[str]:
     return [insight.rule for insight in files.notices if insight.level == "error"]
 
 
-@pytest.mark.sample(4)
 @pytest.mark.parametrize("case", MISTAKES)
 def test_error_is_shown_once_and_only_for_the_range_that_causes_it(case: str, tmp_path: Path) -> None:
     rule, mistake = MISTAKES[case]

@@ -46,7 +46,6 @@ def exported(tmp_path: Path) -> Path:
     return Path()
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("name", [CRD_FILE, PERMITS_FILE, POLICY_FILE])
 def test_unlisted_file_of_the_gate_is_an_error_of_its_kustomization(exported: Path, name: str) -> None:
     kustomization = Path(GATE, "kustomization.yaml")
@@ -55,7 +54,6 @@ def test_unlisted_file_of_the_gate_is_an_error_of_its_kustomization(exported: Pa
     assert found(selected_paths=frozenset({str(kustomization)})) == [("error", name)]
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", [PERMITS_FILE, POLICY_FILE])
 def test_each_single_object_of_the_gate_is_needed(exported: Path, name: str) -> None:
     path = Path(GATE, name)
@@ -83,7 +81,6 @@ def test_gate_in_excluded_files_is_a_warning(exported: Path) -> None:
     assert set(found(exclude_patterns=("overlay",))) == all_files("warning")
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("appliers", "expected"),
     [

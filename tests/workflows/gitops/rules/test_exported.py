@@ -51,7 +51,6 @@ def follow_advice() -> None:
     assert result.exit_code == 0, result.output
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("edit", [KUBERNETES, TALOS, SIZE, NEW_POOL, ('"0.3.0"', '"0.3.1"')], ids=str)
 def test_change_of_only_the_config_fails_until_it_is_exported(edit: tuple[str, str]) -> None:
     assert found() == []
@@ -75,7 +74,6 @@ def test_merged_bump_that_was_never_exported_keeps_failing() -> None:
     assert severities() == {"error"}
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("path", [WORKERS, CONTROL_PLANE], ids=str)
 def test_change_of_only_a_pool_fails_until_the_config_says_the_same(path: Path) -> None:
     change(path, *KUBERNETES)
@@ -174,7 +172,6 @@ DIFFERENCES: dict[str, Callable[[], object]] = {
 }
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("case", DIFFERENCES)
 def test_fails_wherever_a_check_of_the_export_fails(case: str) -> None:
     DIFFERENCES[case]()

@@ -45,7 +45,6 @@ def at(kind: str, version: str, spec: str = "same") -> str:
 
 @EACH_KIND
 @EACH_SPEC
-@pytest.mark.sample(8)
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
 def test_verify_says_only_that_it_is_not_known(
     kind: str, version: str, spec: str, provider: str, tmp_path: Path
@@ -70,7 +69,6 @@ def assert_unread(folder: Path, before: str, after: str) -> None:
     assert [text for text in outputs(plan) if NONE in text] == []
 
 
-@pytest.mark.sample(10)
 @EACH_KIND
 @EACH_SPEC
 def test_plan_cannot_tell_what_a_move_to_it_does(kind: str, version: str, spec: str, tmp_path: Path) -> None:

@@ -52,7 +52,6 @@ def found() -> list[str]:
     return [str(each.severity) for each in findings if (each.rule, each.subject) == ("gate", "Cluster default/homelab")]
 
 
-@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("files", "expected"),
     [
@@ -106,7 +105,6 @@ def test_bundle_and_watch_mode_are_exempt(keys: dict[str, object]) -> None:
     assert found() == []
 
 
-@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "kind",
     ["ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding", "RolloutPermit", "CustomResourceDefinition"],

@@ -211,7 +211,6 @@ def operator(owner: str, release: str) -> str:
     return f"{head}spec: {{version: {release}, fetchConfig: {{url: 'https://git.example.org/{owner}/x/releases'}}}}\n"
 
 
-@pytest.mark.sample(12)
 @pytest.mark.parametrize("installed_by", [deployment, operator])
 @pytest.mark.parametrize(
     ("provider", "version", "owner", "release", "expected"),

@@ -105,7 +105,6 @@ def test_hook_of_an_earlier_update_does_not_count_for_a_second_update_in_the_sam
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(2)
 @pytest.mark.parametrize("interruption", ["none", "new pod", "new run", "no run during the update"])
 def test_after_machine_hook_starts_after_the_reboot_that_follows_an_in_place_update(interruption):
     lab, down = Hooked(provider="talos-community", timings=METAL), []
@@ -131,7 +130,6 @@ class HookedOther(OtherControlPlane, Hooked):
 
 
 @pytest.mark.thorough
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", [Hooked, HookedOther], ids=["supported", "unsupported"])
 def test_no_hook_runs_for_an_exempt_control_plane(kind):
     own = {BEFORE: ["own"], AFTER: ["own"], END: ["own"]}
