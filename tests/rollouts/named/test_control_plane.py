@@ -88,8 +88,18 @@ DOUBTS = {
 }
 
 
-@pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
-@pytest.mark.parametrize("doubt", DOUBTS)
+@pytest.mark.parametrize(
+    ("doubt", "is_dead"),
+    [
+        *(pytest.param(doubt, False, id=f"{doubt}-healthy") for doubt in DOUBTS),
+        pytest.param("its etcd has stopped", True, id="its etcd has stopped-dead"),
+        *(
+            pytest.param(doubt, True, id=f"{doubt}-dead", marks=pytest.mark.deep)
+            for doubt in DOUBTS
+            if doubt != "its etcd has stopped"
+        ),
+    ],
+)
 def test_doubt_about_another_member_holds_the_machine(doubt, is_dead):
     cluster = Cluster()
     if is_dead:
@@ -220,7 +230,7 @@ def test_leftover_member_fails_the_run_with_the_command_that_removes_it(is_dead)
     assert_replaced(cluster, replace_machine(cluster, "cp-2"))
 
 
-@pytest.mark.parametrize("is_dead", [False, True], ids=["healthy", "dead"])
+@pytest.mark.parametrize("is_dead", [pytest.param(False, marks=pytest.mark.deep), True], ids=["healthy", "dead"])
 def test_run_prints_the_command_if_no_successor_starts(is_dead):
     cluster = missing_the_audit()
     if is_dead:
@@ -274,8 +284,17 @@ def test_member_id_outlives_the_pod():
     assert command in lost.execute().sentence
 
 
-@pytest.mark.parametrize("later", [{"acknowledge": "true"}, {"repair": "true"}, {"replaceMachine": "cp-1"}], ids=str)
-@pytest.mark.parametrize("skips_record", [False, True], ids=["open", "skipped"])
+@pytest.mark.parametrize(
+    ("skips_record", "later"),
+    [
+        pytest.param(False, {"acknowledge": "true"}, id="open-acknowledge"),
+        pytest.param(True, {"acknowledge": "true"}, id="skipped-acknowledge"),
+        pytest.param(True, {"repair": "true"}, id="skipped-repair"),
+        pytest.param(True, {"replaceMachine": "cp-1"}, id="skipped-replace"),
+        pytest.param(False, {"repair": "true"}, id="open-repair", marks=pytest.mark.deep),
+        pytest.param(False, {"replaceMachine": "cp-1"}, id="open-replace", marks=pytest.mark.deep),
+    ],
+)
 def test_no_later_run_takes_a_machine_beside_the_leftover_member(later, skips_record):
     cluster = missing_the_audit()
     replace_machine(cluster, "cp-2").refused("etcd-member")

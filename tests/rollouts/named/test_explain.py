@@ -105,8 +105,17 @@ def test_after_an_unused_go_ahead_no_rollout_is_advised_until_the_next_commit():
     assert advised(lab) == ["submit --scope workers"]
 
 
-@pytest.mark.parametrize("is_kept", [True, False], ids=["with its Workflow", "without it"])
-@pytest.mark.parametrize("ending", ["stop before", "stop after", "timeout after"])
+@pytest.mark.parametrize(
+    ("ending", "is_kept"),
+    [
+        pytest.param("stop before", False, id="stop before-without it"),
+        pytest.param("stop after", True, id="stop after-with its Workflow"),
+        pytest.param("timeout after", False, id="timeout after-without it"),
+        pytest.param("stop before", True, id="stop before-with its Workflow", marks=pytest.mark.deep),
+        pytest.param("stop after", False, id="stop after-without it", marks=pytest.mark.deep),
+        pytest.param("timeout after", True, id="timeout after-with its Workflow", marks=pytest.mark.deep),
+    ],
+)
 def test_interrupted_replacement_is_continued_alone(ending, is_kept):
     lab = Checked("w")
     lab.advance(HOUR)
@@ -133,6 +142,7 @@ def test_go_ahead_is_shown_as_waiting_for_the_command():
     assert "replacement of w-2" in read(lab, "explain").splitlines()[0]
 
 
+@pytest.mark.deep
 def test_status_cites_the_rule_of_an_unused_go_ahead_once():
     lab = WithAnOperator()
     lab.advance(HOUR)

@@ -34,8 +34,17 @@ def with_fault(state: str, *names: str) -> Lab:
     return lab
 
 
-@pytest.mark.parametrize("name", ["w-2", "cp-2"])
-@pytest.mark.parametrize("state", STATES)
+@pytest.mark.parametrize(
+    ("state", "name"),
+    [
+        ("ready", "cp-2"),
+        ("degraded", "w-2"),
+        ("dead", "cp-2"),
+        pytest.param("ready", "w-2", marks=pytest.mark.deep),
+        pytest.param("degraded", "cp-2", marks=pytest.mark.deep),
+        pytest.param("dead", "w-2", marks=pytest.mark.deep),
+    ],
+)
 def test_machine_goes_with_the_word_and_not_without(state: str, name: str) -> None:
     lab = with_fault(state, name)
     replace_machine(lab, name, WHILE)
@@ -70,7 +79,7 @@ def test_printed_commands_replace_a_ready_worker_with_a_failed_disk() -> None:
         site.end_processes()
 
 
-@pytest.mark.parametrize("state", STATES)
+@pytest.mark.parametrize("state", ["ready", pytest.param("degraded", marks=pytest.mark.deep), "dead"])
 def test_successor_must_pass_the_check(state: str) -> None:
     lab = with_fault(state, "w-2")
     lab.check(lambda: False)

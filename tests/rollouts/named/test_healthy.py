@@ -15,12 +15,29 @@ from tests.support.storage.cloudnativepg import World, on, serve
 
 pytestmark = pytest.mark.thorough
 
+PROVIDERS = ["talos", COMMUNITY, KUBEADM]
 
-@pytest.mark.parametrize("pending", [(), ("w",), ("cp", "w")])
-@pytest.mark.parametrize("name", ["w-2", "cp-2"])
-@pytest.mark.parametrize("options", [{}, {"provider": COMMUNITY}, {"provider": KUBEADM}], ids=str)
-def test_only_the_named_machine_goes(options: dict, name: str, pending: tuple[str, ...]) -> None:
-    cluster = Cluster(*pending, **options)
+
+@pytest.mark.parametrize(
+    ("provider", "name", "pending"),
+    [
+        *((provider, "cp-2", ("cp", "w")) for provider in PROVIDERS),
+        ("talos", "w-2", ()),
+        (COMMUNITY, "w-2", ("w",)),
+        (KUBEADM, "w-2", ("cp", "w")),
+        *(
+            pytest.param(provider, "cp-2", pending, marks=pytest.mark.deep)
+            for provider in PROVIDERS
+            for pending in [(), ("w",)]
+        ),
+        *(pytest.param("talos", "w-2", pending, marks=pytest.mark.deep) for pending in [("w",), ("cp", "w")]),
+        *(pytest.param(COMMUNITY, "w-2", pending, marks=pytest.mark.deep) for pending in [(), ("cp", "w")]),
+        *(pytest.param(KUBEADM, "w-2", pending, marks=pytest.mark.deep) for pending in [(), ("w",)]),
+    ],
+    ids=str,
+)
+def test_only_the_named_machine_goes(provider: str, name: str, pending: tuple[str, ...]) -> None:
+    cluster = Cluster(*pending, provider=provider)
     run = replace_machine(cluster, name)
     cluster.advance(1200)
 
@@ -42,8 +59,15 @@ def test_run_says_which_spec_the_successor_gets(name: str, successor: str, spec:
     assert lab.machine(successor).up_to_date is (spec == "new")
 
 
-@pytest.mark.parametrize("provider", ["talos", COMMUNITY, KUBEADM])
-@pytest.mark.parametrize("name", ["w-1", "cp-1"])
+@pytest.mark.parametrize(
+    ("name", "provider"),
+    [
+        *(("cp-1", provider) for provider in PROVIDERS),
+        ("w-1", "talos"),
+        pytest.param("w-1", COMMUNITY, marks=pytest.mark.deep),
+        pytest.param("w-1", KUBEADM, marks=pytest.mark.deep),
+    ],
+)
 def test_no_controller_can_use_the_go_ahead(name: str, provider: str) -> None:
     lab = Lab("cp", "w", provider=provider)
     person = attend(lab, name, deletes=False)

@@ -6,7 +6,7 @@ from guards.shared.naming import DELETE_MACHINE
 from guards.simulator import etcd_faults, faults
 from tests.rollouts.repair.outage import CLOSED_WINDOW, Outage, printed_by
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, correct, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDED_SUCCESSORS, GUARDS, correct, reverted, stalled
 from tests.support.hooks.argo import AFTER
 from tests.support.messages import says
 from tests.support.probes.served import TALOS, Probing
@@ -16,8 +16,6 @@ from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
-
-SUCCESSORS = pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
 
 
 def replace(world, name, *, word=True, seconds=1800):
@@ -37,8 +35,7 @@ def is_up_to_date(world, name):
 # A successor that does not work
 
 
-@GUARDS
-@SUCCESSORS
+@GUARDED_SUCCESSORS
 def test_outdated_successor_goes_by_a_permit_and_the_next_gets_the_reverted_spec(pool, successor, guard):
     world = reverted(pool, **guard)
     assert replace(world, successor).exit == 0
@@ -47,16 +44,14 @@ def test_outdated_successor_goes_by_a_permit_and_the_next_gets_the_reverted_spec
         assert {each.machine for each in world.cluster.called(AFTER) if each.ok} == set(world.removed)
 
 
-@GUARDS
-@SUCCESSORS
+@GUARDED_SUCCESSORS
 def test_successor_that_fails_a_hook_or_a_check_stays_without_the_word(pool, successor, guard):
     world = reverted(pool, **guard)
     assert replace(world, successor, word=False, seconds=400).exit != 0
     assert world.permitted == [f"{pool}-1"]
 
 
-@GUARDS
-@SUCCESSORS
+@GUARDED_SUCCESSORS
 def test_successor_that_is_up_to_date_goes_by_a_go_ahead_and_the_next_must_pass(pool, successor, guard):
     world = stalled(pool, **guard)
     assert replace(world, successor, seconds=900).exit != 0

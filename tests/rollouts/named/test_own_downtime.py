@@ -34,9 +34,18 @@ def assert_replaced(lab: Lab, run: Run, name: str) -> None:
     assert not re.search(rf"(waiting for {name}\b|{name} is not stable).*\[(budget|quorum)\]", run.log)
 
 
-@pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(
-    "fault", [faults.cut_power, faults.not_ready, faults.break_infrastructure, Lab.lose_node_reference]
+    ("fault", "name"),
+    [
+        (faults.cut_power, "cp-2"),
+        (faults.not_ready, "w-2"),
+        (faults.break_infrastructure, "cp-2"),
+        (Lab.lose_node_reference, "w-2"),
+        pytest.param(faults.cut_power, "w-2", marks=pytest.mark.deep),
+        pytest.param(faults.not_ready, "cp-2", marks=pytest.mark.deep),
+        pytest.param(faults.break_infrastructure, "w-2", marks=pytest.mark.deep),
+        pytest.param(Lab.lose_node_reference, "cp-2", marks=pytest.mark.deep),
+    ],
 )
 def test_machine_that_was_down_goes_at_once(fault, name: str) -> None:
     lab = ConnectedLab()

@@ -3,7 +3,7 @@
 import pytest
 
 from guards.simulator import etcd_faults
-from tests.rollouts.named.test_control_plane import DOUBTS, PROVIDERS, TALOS_PROVIDERS, assert_held, assert_replaced
+from tests.rollouts.named.test_control_plane import DOUBTS, TALOS_PROVIDERS, assert_held, assert_replaced
 from tests.support.rollouts.harness import Cluster
 from tests.support.rollouts.replacing import replace_machine
 
@@ -21,6 +21,15 @@ OWN_FAULTS = {
     "learner": etcd_faults.demote_to_learner,
     "removed": etcd_faults.leave_etcd,
 }
+FAULTS_AND_PROVIDERS = pytest.mark.parametrize(
+    ("fault", "provider"),
+    [
+        *((fault, provider) for fault in OWN_FAULTS for provider in ("talos", "kubeadm")),
+        ("dead", "talos-community"),
+        pytest.param("learner", "talos-community", marks=pytest.mark.deep),
+        pytest.param("removed", "talos-community", marks=pytest.mark.deep),
+    ],
+)
 
 
 def with_fault(fault, **options) -> Cluster:
@@ -30,8 +39,7 @@ def with_fault(fault, **options) -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("provider", PROVIDERS)
-@pytest.mark.parametrize("fault", OWN_FAULTS)
+@FAULTS_AND_PROVIDERS
 def test_machine_with_a_faulty_member_is_replaced_without_the_word(fault, provider):
     cluster = with_fault(OWN_FAULTS[fault], provider=provider)
     assert_replaced(cluster, replace_machine(cluster, "cp-2"))
@@ -52,15 +60,25 @@ def test_joining_member_at_a_foreign_address_holds_the_machine(fault):
     assert_held(cluster, replace_machine(cluster, "cp-2"))
 
 
-@pytest.mark.parametrize("provider", PROVIDERS)
-@pytest.mark.parametrize("fault", OWN_FAULTS)
+@FAULTS_AND_PROVIDERS
 def test_faulty_member_holds_every_other_machine(fault, provider):
     cluster = with_fault(OWN_FAULTS[fault], provider=provider)
     assert replace_machine(cluster, "cp-1", repairMachines="cp-1").exit
     assert not cluster.removed
 
 
-@pytest.mark.parametrize("doubt", DOUBTS)
+@pytest.mark.parametrize(
+    "doubt",
+    [
+        "its etcd has stopped",
+        "it is a learner",
+        "it has a dead namesake",
+        pytest.param("it does not answer", marks=pytest.mark.deep),
+        pytest.param("it has no leader", marks=pytest.mark.deep),
+        pytest.param("it has an alarm", marks=pytest.mark.deep),
+        pytest.param("it lists other members", marks=pytest.mark.deep),
+    ],
+)
 def test_doubt_about_another_member_holds_a_machine_whose_own_is_dead(doubt):
     cluster = with_fault(etcd_faults.stop_etcd, control_planes=5)
     DOUBTS[doubt](cluster, "cp-3")

@@ -69,7 +69,10 @@ def test_workload_that_is_broken_only_on_the_named_machine_does_not_hold_it() ->
     assert (run.exit, lab.removed) == (0, ["w-1", "x-2"]), run.sentence
 
 
-@pytest.mark.parametrize(("node_names", "name"), [(["x-2"], "x-1"), (["x-1", "x-2"], "x-1"), (["x-1", "x-2"], "x-2")])
+@pytest.mark.parametrize(
+    ("node_names", "name"),
+    [(["x-2"], "x-1"), (["x-1", "x-2"], "x-1"), pytest.param(["x-1", "x-2"], "x-2", marks=pytest.mark.deep)],
+)
 def test_workload_that_is_broken_on_another_machine_holds_the_named_one(node_names: list[str], name: str) -> None:
     lab = held_by_crashes(*node_names)
     run = replace_machine(lab, name, 5 * MINUTE)

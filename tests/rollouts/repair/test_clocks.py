@@ -8,10 +8,20 @@ from tests.support.messages import says
 from tests.support.simulator import extra_faults
 
 HOUR = 3600
+REPAIR = ("--repair", "-p repairMachines=a-2")
 
 
-@pytest.mark.parametrize("when", ["between runs", "during the run", "between two pods"])
-@pytest.mark.parametrize("flags", [(), ("--repair", "-p repairMachines=a-2")], ids=["ordinary", "repair"])
+@pytest.mark.parametrize(
+    ("flags", "when"),
+    [
+        pytest.param((), "between runs", id="ordinary-between runs"),
+        pytest.param(REPAIR, "between runs", id="repair-between runs"),
+        pytest.param(REPAIR, "during the run", id="repair-during the run"),
+        pytest.param(REPAIR, "between two pods", id="repair-between two pods"),
+        pytest.param((), "during the run", id="ordinary-during the run", marks=pytest.mark.deep),
+        pytest.param((), "between two pods", id="ordinary-between two pods", marks=pytest.mark.deep),
+    ],
+)
 def test_machine_that_returns_after_four_minutes_is_not_wiped_after_a_step_ahead(when, flags):
     world = Outage({"a": 3})
     world.install(windows=CLOSED_WINDOW)

@@ -10,9 +10,16 @@ from tests.support.storage import cloudnativepg
 NEW = ["b-1", "b-2", "b-3"]
 
 
-@pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
 @pytest.mark.parametrize(
-    "options", [{}, {"strict": True, "soak": 30}, {"hooks": True}], ids=["plain", "strict", "hooks"]
+    ("options", "flaw"),
+    [
+        pytest.param({}, "never-ready", id="plain-never-ready"),
+        pytest.param({"strict": True, "soak": 30}, "no-node", id="strict-no-node"),
+        pytest.param({"hooks": True}, "no-node", id="hooks-no-node"),
+        pytest.param({}, "no-node", id="plain-no-node", marks=pytest.mark.deep),
+        pytest.param({"strict": True, "soak": 30}, "never-ready", id="strict-never-ready", marks=pytest.mark.deep),
+        pytest.param({"hooks": True}, "never-ready", id="hooks-never-ready", marks=pytest.mark.deep),
+    ],
 )
 def test_corrected_commit_replaces_a_pool_that_never_booted(flaw, options):
     world = Outage({"a": 1, "b": 0}, **options)

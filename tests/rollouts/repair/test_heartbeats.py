@@ -6,6 +6,8 @@ from guards.simulator import faults
 from tests.rollouts.repair.outage import CLOSED_WINDOW, REPAIR_AFTER, Outage
 from tests.support.messages import says
 
+REPAIR = ("--repair", "-p repairMachines=a-1")
+
 
 def test_ordinary_run_repairs_nothing_while_another_node_has_just_lost_power():
     world = Outage({"a": 4}, copies=2, skip_for_repair=True, connected=True)
@@ -17,8 +19,15 @@ def test_ordinary_run_repairs_nothing_while_another_node_has_just_lost_power():
     assert world.permitted == []
 
 
-@pytest.mark.parametrize("silent", ["a-3", "cp-2"])
-@pytest.mark.parametrize("flags", [(), ("--repair", "-p repairMachines=a-1")], ids=["ordinary", "repair"])
+@pytest.mark.parametrize(
+    ("flags", "silent"),
+    [
+        pytest.param((), "a-3", id="ordinary-a-3"),
+        pytest.param(REPAIR, "cp-2", id="repair-cp-2"),
+        pytest.param((), "cp-2", id="ordinary-cp-2", marks=pytest.mark.deep),
+        pytest.param(REPAIR, "a-3", id="repair-a-3", marks=pytest.mark.deep),
+    ],
+)
 def test_broken_worker_waits_for_the_heartbeat_of_every_other_ready_node(silent, flags):
     world = Outage({"a": 3}, connected=True, repair_after=120)
     world.git.commit("a")

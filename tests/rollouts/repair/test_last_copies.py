@@ -426,8 +426,15 @@ def test_empty_workers_of_two_pools_go_one_after_the_other():
     assert run.log.index("b-1 is held: waiting for a-2") < run.log.index("granted: MachineSet b-")
 
 
-@pytest.mark.parametrize(("delay", "soak"), [(5, 0), (60, 1800)], ids=["while the successor boots", "during the soak"])
-@pytest.mark.parametrize("flag", ["--repair", "--acknowledge"])
+@pytest.mark.parametrize(
+    ("flag", "delay", "soak"),
+    [
+        pytest.param("--repair", 5, 0, id="--repair-while the successor boots"),
+        pytest.param("--acknowledge", 60, 1800, id="--acknowledge-during the soak"),
+        pytest.param("--acknowledge", 5, 0, id="--acknowledge-while the successor boots", marks=pytest.mark.deep),
+        pytest.param("--repair", 60, 1800, id="--repair-during the soak", marks=pytest.mark.deep),
+    ],
+)
 def test_machine_that_fails_before_a_repair_is_complete_needs_a_name(delay, soak, flag):
     world = Outage({"a": 3}, soak=soak)
     world.git.commit("a")
@@ -517,9 +524,19 @@ def delete_by_hand(world: Outage, name: str) -> None:
     world.cluster.advance(1800)
 
 
-@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
-@pytest.mark.parametrize("other", ["a-1", "b-1"])
-@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
+@pytest.mark.parametrize(
+    ("has_rolled_out", "other", "flag"),
+    [
+        pytest.param(False, "b-1", "--acknowledge", id="first rollout-b-1---acknowledge"),
+        pytest.param(True, "a-1", "--acknowledge", id="later rollout-a-1---acknowledge"),
+        pytest.param(True, "b-1", "--repair", id="later rollout-b-1---repair"),
+        pytest.param(False, "a-1", "--acknowledge", id="first rollout-a-1---acknowledge", marks=pytest.mark.deep),
+        pytest.param(False, "a-1", "--repair", id="first rollout-a-1---repair", marks=pytest.mark.deep),
+        pytest.param(False, "b-1", "--repair", id="first rollout-b-1---repair", marks=pytest.mark.deep),
+        pytest.param(True, "a-1", "--repair", id="later rollout-a-1---repair", marks=pytest.mark.deep),
+        pytest.param(True, "b-1", "--acknowledge", id="later rollout-b-1---acknowledge", marks=pytest.mark.deep),
+    ],
+)
 def test_it_needs_a_name_if_another_was_deleted_by_hand_while_it_was_down(has_rolled_out, other, flag):
     world = Outage({"a": 3, "b": 2})
     if has_rolled_out:
@@ -568,8 +585,15 @@ def fail_a2_after_deleting_b1_by_hand(world):
     world.git.commit("a")
 
 
-@pytest.mark.parametrize("flag", ["--acknowledge", "--repair"])
-@pytest.mark.parametrize("has_rolled_out", [False, True], ids=["first rollout", "later rollout"])
+@pytest.mark.parametrize(
+    ("has_rolled_out", "flag"),
+    [
+        pytest.param(False, "--repair", id="first rollout---repair"),
+        pytest.param(True, "--acknowledge", id="later rollout---acknowledge"),
+        pytest.param(False, "--acknowledge", id="first rollout---acknowledge", marks=pytest.mark.deep),
+        pytest.param(True, "--repair", id="later rollout---repair", marks=pytest.mark.deep),
+    ],
+)
 def test_it_needs_a_name_if_it_failed_while_the_successor_of_a_deletion_by_hand_was_starting(has_rolled_out, flag):
     world = Outage({"a": 3, "b": 2})
     if has_rolled_out:

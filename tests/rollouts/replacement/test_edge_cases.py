@@ -23,9 +23,24 @@ def blip(lab, name, seconds=10):
     lab.after(seconds, extra_faults.recover, lab, name)
 
 
-@pytest.mark.parametrize("node_seen", [True, False], ids=["node-seen", "node-unseen"])
 @pytest.mark.parametrize(
-    ("pool", "how"), [*((p, h) for p in ("w", "cp") for h in ("pressure", "infra", "pause")), ("w", "minready")]
+    ("pool", "how", "node_seen"),
+    [
+        pytest.param("w", "pressure", True, id="w-pressure-node-seen"),
+        pytest.param("cp", "infra", False, id="cp-infra-node-unseen"),
+        pytest.param("w", "pause", True, id="w-pause-node-seen"),
+        pytest.param("cp", "pause", False, id="cp-pause-node-unseen"),
+        pytest.param("w", "minready", False, id="w-minready-node-unseen"),
+        pytest.param("w", "pressure", False, id="w-pressure-node-unseen", marks=pytest.mark.deep),
+        pytest.param("w", "infra", True, id="w-infra-node-seen", marks=pytest.mark.deep),
+        pytest.param("w", "infra", False, id="w-infra-node-unseen", marks=pytest.mark.deep),
+        pytest.param("w", "pause", False, id="w-pause-node-unseen", marks=pytest.mark.deep),
+        pytest.param("cp", "pressure", True, id="cp-pressure-node-seen", marks=pytest.mark.deep),
+        pytest.param("cp", "pressure", False, id="cp-pressure-node-unseen", marks=pytest.mark.deep),
+        pytest.param("cp", "infra", True, id="cp-infra-node-seen", marks=pytest.mark.deep),
+        pytest.param("cp", "pause", True, id="cp-pause-node-seen", marks=pytest.mark.deep),
+        pytest.param("w", "minready", True, id="w-minready-node-seen", marks=pytest.mark.deep),
+    ],
 )
 def test_failing_health_check_blocks_the_removal_of_a_failed_new_machine_that_once_ran_workloads(pool, how, node_seen):
     lab, new = Lab(), f"{pool}-4"
@@ -116,8 +131,8 @@ def test_worker_under_node_pressure_gets_no_permit_while_an_etcd_member_is_missi
     assert lab.permitted == []
 
 
-@pytest.mark.parametrize("cause", ["same pool", "other scope", "autoscaler"])
 @pytest.mark.thorough
+@pytest.mark.parametrize("cause", [pytest.param("same pool", marks=pytest.mark.deep), "other scope", "autoscaler"])
 def test_operator_is_alerted_when_a_health_checks_stable_period_keeps_restarting(cause):
     lab = Lab("cp" if cause == "other scope" else "w", workers={"w": 3} | ({"z": 1} if cause == "autoscaler" else {}))
     lab.check(stable_seconds=180)
@@ -185,6 +200,7 @@ def test_no_urgent_notification_after_late_approval():
 
 
 @pytest.mark.thorough
+@pytest.mark.deep
 def test_no_alert_when_a_storage_rebuild_ends_after_the_maintenance_window_has_closed():
     lab, alert = Lab("w"), []
     lab.check(lambda: not any(lab.seconds < each.at + 300 for each in lab.judge.removals.values()))

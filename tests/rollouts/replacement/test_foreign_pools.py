@@ -111,7 +111,9 @@ def test_workers_wait_while_a_control_plane_of_an_unsupported_kind_is_missing_a_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("delay", [0, 3, 10])
+@pytest.mark.parametrize(
+    "delay", [0, pytest.param(3, marks=pytest.mark.deep), pytest.param(10, marks=pytest.mark.deep)]
+)
 @pytest.mark.parametrize("change", [{"config": "2"}, {"version": MINOR}], ids=["config", "version"])
 def test_workers_wait_for_rollout_of_unsupported_control_plane(change, delay):
     lab = OtherControlPlane(workers={"w": 1})

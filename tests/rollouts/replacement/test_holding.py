@@ -22,8 +22,15 @@ def waiting(lab: Lab, wait: str, pool: str = "") -> dict[str, str]:
     return {}
 
 
-@both_waits
-@pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
+@pytest.mark.parametrize(
+    ("budget_scope", "wait"),
+    [
+        ("scope", "soak"),
+        ("cluster", "check"),
+        pytest.param("scope", "check", marks=pytest.mark.deep),
+        pytest.param("cluster", "soak", marks=pytest.mark.deep),
+    ],
+)
 def test_control_plane_change_waits_until_a_draining_workers_replacement_has_finished(wait, budget_scope):
     lab = Lab("w")
     lab.plan("w-1", drain=60)
@@ -79,7 +86,12 @@ def test_soak_time_configured_for_an_unchanged_pool_does_not_delay_other_pools()
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("changed", "wait"),
-    [(("cp",), "soak"), (("w",), "soak"), (("a", "b", "c"), "soak"), (("a", "b", "c"), "check")],
+    [
+        (("cp",), "soak"),
+        (("w",), "soak"),
+        pytest.param(("a", "b", "c"), "soak", marks=pytest.mark.deep),
+        (("a", "b", "c"), "check"),
+    ],
     ids=["five members-soak", "w-soak", "three pools-soak", "three pools-check"],
 )
 def test_unavailability_budget_of_two_allows_two_machines_to_be_replaced_at_once(changed, wait):
@@ -130,8 +142,17 @@ def test_run_waits_for_the_soak_time_or_health_check_after_the_last_machine_befo
     assert lab.records == []
 
 
-@pytest.mark.parametrize("scope", ["all", "workers", "control-plane"])
-@both_waits
+@pytest.mark.parametrize(
+    ("wait", "scope"),
+    [
+        ("soak", "all"),
+        ("check", "workers"),
+        ("soak", "control-plane"),
+        pytest.param("soak", "workers", marks=pytest.mark.deep),
+        pytest.param("check", "all", marks=pytest.mark.deep),
+        pytest.param("check", "control-plane", marks=pytest.mark.deep),
+    ],
+)
 def test_run_without_outdated_machines_does_not_succeed_while_a_replacement_is_still_soaking(wait, scope):
     lab = Lab("w", workers={"w": 1})
     parameters = waiting(lab, wait)

@@ -44,8 +44,19 @@ def idle_run(lab: Lab, **parameters: str) -> None:
     lab.checks.clear()
 
 
-@both_pools
-@pytest.mark.parametrize("loss", LOSSES)
+@pytest.mark.parametrize(
+    ("loss", "pool"),
+    [
+        ("upgrade", "cp"),
+        ("lost status", "w"),
+        ("new UIDs", "cp"),
+        ("new UIDs and lost status", "w"),
+        pytest.param("upgrade", "w", marks=pytest.mark.deep),
+        pytest.param("lost status", "cp", marks=pytest.mark.deep),
+        pytest.param("new UIDs", "w", marks=pytest.mark.deep),
+        pytest.param("new UIDs and lost status", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_soak_continues_where_it_left_off_after_this_tool_is_upgraded_or_a_backup_is_restored(pool, loss):
     lab = Lab(pool)
     lab.replace_first(f"{pool}-4", **SOAKING)
@@ -64,8 +75,15 @@ def test_soak_is_not_skipped_if_the_rollout_permit_loses_its_status_during_the_r
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-@pytest.mark.parametrize("loss", ["upgrade", "lost status"])
-@pytest.mark.parametrize("stage", [{"w-1": {"drain": 100}}, {"w-4": {"ready": 100}}], ids=["draining", "starting"])
+@pytest.mark.parametrize(
+    ("stage", "loss"),
+    [
+        pytest.param({"w-1": {"drain": 100}}, "upgrade", id="draining-upgrade"),
+        pytest.param({"w-4": {"ready": 100}}, "lost status", id="starting-lost status"),
+        pytest.param({"w-1": {"drain": 100}}, "lost status", id="draining-lost status", marks=pytest.mark.deep),
+        pytest.param({"w-4": {"ready": 100}}, "upgrade", id="starting-upgrade", marks=pytest.mark.deep),
+    ],
+)
 def test_control_plane_waits_for_a_worker_replacement_even_if_the_stored_record_of_it_was_lost(stage, loss):
     lab = Lab("w")
     for name, durations in stage.items():
@@ -81,8 +99,15 @@ def test_control_plane_waits_for_a_worker_replacement_even_if_the_stored_record_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("pool", "last"), [("cp", "cp-6"), ("a", "a-4")])
-@pytest.mark.parametrize("loss", ["upgrade", "lost status"])
+@pytest.mark.parametrize(
+    ("loss", "pool", "last"),
+    [
+        ("upgrade", "a", "a-4"),
+        ("lost status", "cp", "cp-6"),
+        pytest.param("upgrade", "cp", "cp-6", marks=pytest.mark.deep),
+        pytest.param("lost status", "a", "a-4", marks=pytest.mark.deep),
+    ],
+)
 def test_next_pool_still_waits_for_the_soak_time_if_the_record_of_the_last_replacement_is_lost(loss, pool, last):
     lab = Lab(pool, "b", workers={"a": 2, "b": 1})
     lab.run(until=lambda: lab.is_ready(last))
@@ -126,8 +151,15 @@ def test_machines_that_get_new_uids_in_a_backup_restore_are_not_mistaken_for_rem
     assert (lab.permitted, len(lab.records)) == (["w-1"], 1)
 
 
-@both_pools
-@pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
+@pytest.mark.parametrize(
+    ("departure", "pool"),
+    [
+        pytest.param(Lab.override, "cp", id="override-cp"),
+        pytest.param(faults.delete, "w", id="manual delete-w"),
+        pytest.param(Lab.override, "w", id="override-w", marks=pytest.mark.deep),
+        pytest.param(faults.delete, "cp", id="manual delete-cp", marks=pytest.mark.deep),
+    ],
+)
 def test_run_waits_for_the_soak_time_of_a_machine_that_was_replaced_while_no_run_was_active(pool, departure):
     lab, seen = Lab(pool), []
     idle_run(lab)

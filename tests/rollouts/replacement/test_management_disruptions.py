@@ -86,8 +86,17 @@ def test_no_machine_is_removed_if_the_workflow_is_suspended_while_it_cannot_be_r
     assert (len(lab.grants), lab.removed) == (1, [])
 
 
-@pytest.mark.parametrize("pool", ["w", "cp"])
-@pytest.mark.parametrize("delay", [0, 1, 10])
+@pytest.mark.parametrize(
+    ("delay", "pool"),
+    [
+        (0, "w"),
+        (1, "cp"),
+        pytest.param(0, "cp", marks=pytest.mark.deep),
+        pytest.param(1, "w", marks=pytest.mark.deep),
+        pytest.param(10, "w", marks=pytest.mark.deep),
+        pytest.param(10, "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_rollout_finishes_even_if_the_workflow_is_briefly_unreadable_after_a_permit_is_granted(pool, delay):
     lab = Disrupted(pool)
     lab.on_grant(setattr, lab, "unreadable_kind", "Workflow", delay=delay)
@@ -119,8 +128,17 @@ def test_step_that_fails_with_http_403_revokes_its_permit_before_the_exit_handle
     assert (exits, len(lab.grants), lab.unrevoked) == ([0, 0, 77], 1, [])
 
 
-@pytest.mark.parametrize("pool", ["w", "cp"])
-@pytest.mark.parametrize("delay", [0, 1, 10])
+@pytest.mark.parametrize(
+    ("delay", "pool"),
+    [
+        (0, "w"),
+        (1, "cp"),
+        pytest.param(0, "cp", marks=pytest.mark.deep),
+        pytest.param(1, "w", marks=pytest.mark.deep),
+        pytest.param(10, "w", marks=pytest.mark.deep),
+        pytest.param(10, "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_rollout_finishes_even_if_listing_machines_fails_just_after_a_permit_is_granted(pool, delay):
     lab = Disrupted(pool)
     lab.on_grant(lab.fail_lists, "Machine", 30, delay=delay)

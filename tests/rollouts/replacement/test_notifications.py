@@ -43,6 +43,7 @@ def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeyp
     assert len(times) <= 4
 
 
+@pytest.mark.deep
 def test_notification_about_a_check_that_fails_for_an_hour_includes_the_gate_open_command():
     lab = failing_check()
     lab.run(HOUR + 60, **RARE_POLLS)

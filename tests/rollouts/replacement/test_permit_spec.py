@@ -85,7 +85,9 @@ def time_of_the_grant() -> float:
     return lab.grants[0].at
 
 
-@pytest.mark.parametrize("requests", range(8))
+@pytest.mark.parametrize(
+    "requests", [*range(3), *(pytest.param(requests, marks=pytest.mark.deep) for requests in range(3, 8))]
+)
 def test_no_worker_is_removed_if_a_new_commit_races_with_the_granting_of_a_permit(requests):
     lab = approved_worker_rollout()
     lab.at(time_of_the_grant() - 0.15 - 0.3 * requests, lambda: lab.commit("w"))
@@ -136,7 +138,7 @@ def test_gate_allows_a_new_machine_set_again_once_the_pools_permit_is_used_or_re
     assert len(machine_sets_of(lab, lab.pool("w"))) == 3
 
 
-@pytest.mark.parametrize("timeout", ["60m", "5m"])
+@pytest.mark.parametrize("timeout", [pytest.param("60m", marks=pytest.mark.deep), "5m"])
 def test_new_commit_needs_a_new_run_if_it_arrives_while_a_permit_is_unused(timeout):
     lab = racing("w", workers={"w": 1})
     lab.stall("w")

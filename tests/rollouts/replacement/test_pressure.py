@@ -81,8 +81,17 @@ def test_worker_under_node_pressure_is_not_replaced_until_the_worker_rollout_is_
     assert lab.removed[0] == "w-3"
 
 
-@both_pools
-@pytest.mark.parametrize("hold", ["check", "soak", "approval"])
+@pytest.mark.parametrize(
+    ("hold", "pool"),
+    [
+        ("check", "cp"),
+        ("soak", "w"),
+        ("approval", "cp"),
+        pytest.param("check", "w", marks=pytest.mark.deep),
+        pytest.param("soak", "cp", marks=pytest.mark.deep),
+        pytest.param("approval", "w", marks=pytest.mark.deep),
+    ],
+)
 def test_machine_that_comes_under_node_pressure_during_a_replacement_needs_its_name(pool, hold):
     lab = Lab(pool)
     if hold == "check":

@@ -40,8 +40,15 @@ def test_replacement_record_names_the_removed_machine_and_the_new_one(pool, same
     assert "soak" in record["waitingFor"]
 
 
-@both_pools
-@pytest.mark.parametrize("departure", [Lab.override, faults.delete], ids=["override", "manual delete"])
+@pytest.mark.parametrize(
+    ("departure", "pool"),
+    [
+        pytest.param(Lab.override, "w", id="override-w"),
+        pytest.param(faults.delete, "cp", id="manual delete-cp"),
+        pytest.param(Lab.override, "cp", id="override-cp", marks=pytest.mark.deep),
+        pytest.param(faults.delete, "w", id="manual delete-w", marks=pytest.mark.deep),
+    ],
+)
 def test_removal_without_a_permit_creates_a_replacement_record_and_the_new_machine_soaks(pool, departure):
     lab, seen = Lab(pool), []
     lab.check(lambda: bool(lab.removed))
@@ -61,8 +68,15 @@ def test_replacement_record_survives_pod_restart(pool):
     assert 0 <= lab.grants[1].at - lab.available_at(f"{pool}-4") - SOAK < 10
 
 
-@both_pools
-@pytest.mark.parametrize("ending", ["stopped", "deleted with its Lease"])
+@pytest.mark.parametrize(
+    ("ending", "pool"),
+    [
+        ("stopped", "cp"),
+        ("deleted with its Lease", "w"),
+        pytest.param("stopped", "w", marks=pytest.mark.deep),
+        pytest.param("deleted with its Lease", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_replacement_record_survives_stopped_or_deleted_run(pool, ending):
     lab = Lab(pool)
     first = lab.replace_first(f"{pool}-4", **SOAKING)
@@ -170,8 +184,15 @@ def test_deleting_a_replacement_record_does_not_bypass_the_health_checks_or_the_
     assert lab.permitted == ["w-1"]
 
 
-@both_pools
-@pytest.mark.parametrize("ready", [4, NEVER], ids=["Ready", "never Ready"])
+@pytest.mark.parametrize(
+    ("ready", "pool"),
+    [
+        pytest.param(4, "cp", id="Ready-cp"),
+        pytest.param(NEVER, "w", id="never Ready-w"),
+        pytest.param(4, "w", id="Ready-w", marks=pytest.mark.deep),
+        pytest.param(NEVER, "cp", id="never Ready-cp", marks=pytest.mark.deep),
+    ],
+)
 def test_existing_replacement_record_is_reused_if_the_new_machine_is_deleted_and_replaced_too(pool, ready):
     lab, seen = Lab(pool), []
     lab.plan(f"{pool}-4", ready=ready)

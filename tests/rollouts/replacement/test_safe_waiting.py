@@ -71,8 +71,15 @@ def corrected_replicas(lab: Lab) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("history", [corrected_strategy, corrected_replicas])
-@pytest.mark.parametrize("check", [False, True], ids=["no check", "check"])
+@pytest.mark.parametrize(
+    ("check", "history"),
+    [
+        pytest.param(False, corrected_replicas, id="no check-corrected_replicas"),
+        pytest.param(True, corrected_strategy, id="check-corrected_strategy"),
+        pytest.param(False, corrected_strategy, id="no check-corrected_strategy", marks=pytest.mark.deep),
+        pytest.param(True, corrected_replicas, id="check-corrected_replicas", marks=pytest.mark.deep),
+    ],
+)
 def test_run_succeeds_although_a_pool_has_one_machine_too_many_that_never_got_a_host(history, check):
     lab = Lab(workers={"w": 2})
     history(lab)
@@ -123,7 +130,7 @@ def test_manually_deleting_a_machine_of_an_ondelete_pool_blocks_other_pools_duri
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("surging", ["a", "b"])
+@pytest.mark.parametrize("surging", ["a", pytest.param("b", marks=pytest.mark.deep)])
 def test_pool_with_max_surge_gets_no_permit_and_the_run_fails_after_the_other_pools_finish(surging):
     lab, (rolling,) = Lab(workers={"a": 1, "b": 1}), {"a", "b"} - {surging}
     lab.change_pool_spec(surging, max_surge=1, max_unavailable=0)

@@ -31,7 +31,7 @@ def test_scale_down_of_a_held_pool_removes_nothing_without_a_run(pools, left):
     assert strict.accepts(lab, lab.pool("w"), 1) == (left == 2)
 
 
-@pytest.mark.parametrize("scope", ["all", "workers"])
+@pytest.mark.parametrize("scope", ["all", pytest.param("workers", marks=pytest.mark.deep)])
 def test_runs_take_the_workers_of_three_scale_downs_one_by_one_with_a_soak_between_them(scope):
     lab = held()
     for replicas in (2, 1, 0):
@@ -164,7 +164,7 @@ def test_hooks_run_around_a_held_scale_down():
     assert (lab.called(AFTER)[0].values["successor"], workers(lab)) == ("", ["w-2", "w-3"])
 
 
-@pytest.mark.parametrize("lost", ["w-1", "w-2", "w-3"])
+@pytest.mark.parametrize("lost", ["w-1", pytest.param("w-2", marks=pytest.mark.deep), "w-3"])
 def test_scaling_a_held_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lost):
     lab = held()
     lab.commit("w")

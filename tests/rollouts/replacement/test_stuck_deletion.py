@@ -36,7 +36,10 @@ def test_notification_has_the_stage_and_the_steps():
     assert FINALIZER.format("w-1") in page.text
 
 
-@pytest.mark.parametrize(("pool", "way"), [("cp", "add"), ("w", "add"), ("w", "scale down"), ("w", "scale down first")])
+@pytest.mark.parametrize(
+    ("pool", "way"),
+    [("cp", "add"), pytest.param("w", "add", marks=pytest.mark.deep), ("w", "scale down"), ("w", "scale down first")],
+)
 def test_rollout_converges_without_an_override_after_the_host_is_given_up(pool, way):
     lab = stuck(pool)
     assert lab.run(**SOAKING).exit == 4

@@ -117,7 +117,7 @@ def cycle() -> Lab:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("wait", ["none", "soak", "passing check"])
+@pytest.mark.parametrize("wait", [pytest.param("none", marks=pytest.mark.deep), "soak", "passing check"])
 def test_control_plane_upgrade_does_not_wait_for_a_worker_that_can_only_be_created_afterwards(wait):
     lab = waiting_slot()
     if wait == "passing check":

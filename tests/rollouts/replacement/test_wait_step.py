@@ -166,8 +166,15 @@ def assert_only_the_control_plane_rolled(lab: Watched) -> None:
     assert len(lab.pages("submit")) == 1
 
 
-@pytest.mark.parametrize("queue", [False, True])
-@pytest.mark.parametrize("changed", [["cp"], ["cp", "w"]])
+@pytest.mark.parametrize(
+    ("changed", "queue"),
+    [
+        (["cp"], False),
+        (["cp", "w"], True),
+        pytest.param(["cp"], True, marks=pytest.mark.deep),
+        pytest.param(["cp", "w"], False, marks=pytest.mark.deep),
+    ],
+)
 def test_worker_commit_lets_a_waiting_control_plane_roll(changed, queue):
     lab = Watched(*changed)
     lab.at(300, lambda: lab.commit("w"))
@@ -318,7 +325,7 @@ def test_argo_resume_still_counts_as_approval_after_an_earlier_manual_suspension
     lab.run(**APPROVAL).succeeded()
 
 
-@both_waits
+@pytest.mark.parametrize("wait", [WINDOW, pytest.param(APPROVAL, marks=pytest.mark.deep)], ids=["window", "approval"])
 def test_new_run_takes_over_the_lease_of_a_run_that_failed_while_waiting(wait):
     lab = Watched("w")
     lab.run(100, **wait).publish("Failed")
@@ -333,8 +340,15 @@ def test_waiting_run_fails_if_its_lease_is_deleted(wait):
     lab.run(**wait).refused("fence")
 
 
-@both_waits
-@pytest.mark.parametrize("dies_at", [None, 300], ids=["before the run", "during the wait"])
+@pytest.mark.parametrize(
+    ("dies_at", "wait"),
+    [
+        pytest.param(None, WINDOW, id="before the run-window"),
+        pytest.param(300, APPROVAL, id="during the wait-approval"),
+        pytest.param(None, APPROVAL, id="before the run-approval", marks=pytest.mark.deep),
+        pytest.param(300, WINDOW, id="during the wait-window", marks=pytest.mark.deep),
+    ],
+)
 def test_dead_worker_waits_like_any_other_and_one_page_offers_its_repair(wait, dies_at):
     lab = Watched("w")
     if dies_at:

@@ -16,8 +16,15 @@ def lose_host(lab, name):
     lab.machine(name).server_address = ""
 
 
-@pytest.mark.parametrize("budget_scope", ["scope", "cluster"])
-@pytest.mark.parametrize("guard", ["soak", "check"])
+@pytest.mark.parametrize(
+    ("guard", "budget_scope"),
+    [
+        ("soak", "scope"),
+        ("check", "cluster"),
+        pytest.param("soak", "cluster", marks=pytest.mark.deep),
+        pytest.param("check", "scope", marks=pytest.mark.deep),
+    ],
+)
 def test_revert_of_a_commit_to_both_scopes_converges_after_the_first_new_worker_failed(guard, budget_scope):
     lab = Lab("cp", "w", workers={"w": 2})
     settings = {"pollInterval": "2m", "budgetScope": budget_scope} | (SETTINGS if guard == "soak" else {})
@@ -71,7 +78,7 @@ def test_finished_control_plane_step_leaves_the_approval_of_a_worker_repair_to_t
     assert "control-plane: all 3 machines are up to date" in run.log
 
 
-@pytest.mark.parametrize("budget", ["2", "3"])
+@pytest.mark.parametrize("budget", [pytest.param("2", marks=pytest.mark.deep), "3"])
 def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_of_the_first(budget):
     lab = Lab("cp")
     for name in ("cp-4", "cp-5", "cp-6"):
@@ -81,7 +88,7 @@ def test_budget_for_the_workers_does_not_let_a_second_member_go_during_the_soak_
     assert lab.etcd_quorum_lost is False
 
 
-@pytest.mark.parametrize("lost", ["w-1", "w-2", "w-3"])
+@pytest.mark.parametrize("lost", ["w-1", pytest.param("w-2", marks=pytest.mark.deep), "w-3"])
 def test_scaling_a_pool_down_by_a_host_that_was_lost_in_the_rollout_converges(lost):
     lab = Lab("w")
     lose_host(lab, lost)
@@ -103,7 +110,7 @@ def held_by_a_lost_worker():
     return lab
 
 
-@pytest.mark.parametrize("poll_interval", ["30s", "10m"])
+@pytest.mark.parametrize("poll_interval", [pytest.param("30s", marks=pytest.mark.deep), "10m"])
 def test_hold_that_nothing_can_end_pages_within_two_minutes_with_the_least_destructive_remedy_first(poll_interval):
     lab = held_by_a_lost_worker()
     run = lab.run(120, scope="control-plane", **SETTINGS | {"pollInterval": poll_interval})

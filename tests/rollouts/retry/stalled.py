@@ -11,6 +11,15 @@ from tests.rollouts.replicated.scenario import NO_STORAGE
 ONLY_A_HOOK = {"hooks": True, "unchecked": True, "rebuild": 5}
 """Copies are rebuilt before the `afterMachine` hook ends, as if it waited for them."""
 GUARDS = pytest.mark.parametrize("guard", [ONLY_A_HOOK, {}], ids=["hook", "check"])
+GUARDED_SUCCESSORS = pytest.mark.parametrize(
+    ("pool", "successor", "guard"),
+    [
+        pytest.param("a", "a-3", ONLY_A_HOOK, id="a-a-3-hook"),
+        pytest.param("cp", "cp-4", {}, id="cp-cp-4-check"),
+        pytest.param("a", "a-3", {}, id="a-a-3-check", marks=pytest.mark.deep),
+        pytest.param("cp", "cp-4", ONLY_A_HOOK, id="cp-cp-4-hook", marks=pytest.mark.deep),
+    ],
+)
 
 
 def stalled(pool: str = "a", workers: dict[str, int] | None = None, **options) -> Outage:

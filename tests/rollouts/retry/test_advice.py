@@ -10,7 +10,6 @@ from tests.rollouts.repair.outage import REPAIR_AFTER, Outage
 from tests.rollouts.replicated.advice import commands_in, remedies_in
 from tests.rollouts.replicated.scenario import NO_STORAGE
 from tests.rollouts.retry.stalled import (
-    GUARDS,
     ONLY_A_HOOK,
     continue_after_the_stop,
     correct,
@@ -59,8 +58,19 @@ SITUATIONS = {
 }
 
 
-@GUARDS
-@pytest.mark.parametrize("situation", SITUATIONS)
+@pytest.mark.parametrize(
+    ("situation", "guard"),
+    [
+        pytest.param("control plane", ONLY_A_HOOK, id="control plane-hook"),
+        pytest.param("one older MachineSet", {}, id="one older MachineSet-check"),
+        pytest.param("two older MachineSets", ONLY_A_HOOK, id="two older MachineSets-hook"),
+        pytest.param("version too old", {}, id="version too old-check"),
+        pytest.param("control plane", {}, id="control plane-check", marks=pytest.mark.deep),
+        pytest.param("one older MachineSet", ONLY_A_HOOK, id="one older MachineSet-hook", marks=pytest.mark.deep),
+        pytest.param("two older MachineSets", {}, id="two older MachineSets-check", marks=pytest.mark.deep),
+        pytest.param("version too old", ONLY_A_HOOK, id="version too old-hook", marks=pytest.mark.deep),
+    ],
+)
 def test_only_the_first_way_that_applies_is_printed_and_it_works(situation, guard):
     build, way = SITUATIONS[situation]
     world = build(**guard)
@@ -92,7 +102,7 @@ def test_worker_of_the_oldest_machine_set_needs_only_the_annotation():
     assert world.removed == ["a-1", "a-2", "a-4", "a-3"]
 
 
-@GUARDS
+@pytest.mark.parametrize("guard", [ONLY_A_HOOK, pytest.param({}, marks=pytest.mark.deep)], ids=["hook", "check"])
 def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     world = stalled(**guard)
     correct(world, "a")
@@ -107,9 +117,19 @@ def test_successor_that_is_taken_down_goes_only_after_repair_after(guard):
     assert world.removed_at("a-3") >= down + REPAIR_AFTER
 
 
-@GUARDS
-@pytest.mark.parametrize("corrected", [False, True], ids=["bad commit", "corrected"])
-@pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
+@pytest.mark.parametrize(
+    ("pool", "successor", "corrected", "guard"),
+    [
+        pytest.param("a", "a-3", False, {}, id="a-a-3-bad commit-check"),
+        pytest.param("a", "a-3", True, ONLY_A_HOOK, id="a-a-3-corrected-hook"),
+        pytest.param("cp", "cp-4", True, {}, id="cp-cp-4-corrected-check"),
+        pytest.param("a", "a-3", False, ONLY_A_HOOK, id="a-a-3-bad commit-hook", marks=pytest.mark.deep),
+        pytest.param("a", "a-3", True, {}, id="a-a-3-corrected-check", marks=pytest.mark.deep),
+        pytest.param("cp", "cp-4", False, ONLY_A_HOOK, id="cp-cp-4-bad commit-hook", marks=pytest.mark.deep),
+        pytest.param("cp", "cp-4", False, {}, id="cp-cp-4-bad commit-check", marks=pytest.mark.deep),
+        pytest.param("cp", "cp-4", True, ONLY_A_HOOK, id="cp-cp-4-corrected-hook", marks=pytest.mark.deep),
+    ],
+)
 def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard):
     world = stalled(pool, **guard)
     if corrected:
@@ -120,8 +140,15 @@ def test_page_offers_the_retry_and_no_override(pool, successor, corrected, guard
     assert "gate open" not in pages
 
 
-@GUARDS
-@pytest.mark.parametrize("pool", ["a", "cp"])
+@pytest.mark.parametrize(
+    ("pool", "guard"),
+    [
+        pytest.param("a", {}, id="a-check"),
+        pytest.param("cp", ONLY_A_HOOK, id="cp-hook"),
+        pytest.param("a", ONLY_A_HOOK, id="a-hook", marks=pytest.mark.deep),
+        pytest.param("cp", {}, id="cp-check", marks=pytest.mark.deep),
+    ],
+)
 def test_retry_can_lose_data(pool, guard):
     assert [each.loss for each in retries(reverted(pool, **guard))] == ["data"]
 
@@ -164,11 +191,26 @@ def second_failure(**options):
     return world
 
 
-@pytest.mark.parametrize("options", [{}, {"budget": 2}], ids=["run failed", "within the budget"])
-@pytest.mark.parametrize("checked", [True, False], ids=["passing check", "no check"])
-@pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair"])
-def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(options, checked, flags):
-    world = second_failure(**options)
+@pytest.mark.parametrize(
+    ("flags", "checked", "budget"),
+    [
+        ("", True, 1),
+        ("", False, 2),
+        ("-p repairMachines=a-2", False, 1),
+        ("--repair", True, 2),
+        pytest.param("", True, 2, marks=pytest.mark.deep),
+        pytest.param("", False, 1, marks=pytest.mark.deep),
+        pytest.param("-p repairMachines=a-2", True, 1, marks=pytest.mark.deep),
+        pytest.param("-p repairMachines=a-2", True, 2, marks=pytest.mark.deep),
+        pytest.param("-p repairMachines=a-2", False, 2, marks=pytest.mark.deep),
+        pytest.param("--repair", True, 1, marks=pytest.mark.deep),
+        pytest.param("--repair", False, 1, marks=pytest.mark.deep),
+        pytest.param("--repair", False, 2, marks=pytest.mark.deep),
+    ],
+)
+def test_machine_that_an_ordinary_run_saw_miss_a_wipe_stays(flags, checked, budget):
+    """The second failure ends the first run, unless its budget is two."""
+    world = second_failure(budget=budget)
     if checked:
         world.cluster.check(skip_for_repair=True)
     world.run("--acknowledge", flags).refused("retry" if "repairMachines" in flags else "repair")
@@ -184,8 +226,15 @@ def test_no_run_that_is_offered_as_harmless_wipes_the_last_copy():
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.parametrize("second", [True, False], ids=["another has failed", "alone"])
-@pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
+@pytest.mark.parametrize(
+    ("flaw", "second"),
+    [
+        pytest.param("no-node", True, id="no-node-another has failed"),
+        pytest.param("never-ready", False, id="never-ready-alone"),
+        pytest.param("no-node", False, id="no-node-alone", marks=pytest.mark.deep),
+        pytest.param("never-ready", True, id="never-ready-another has failed", marks=pytest.mark.deep),
+    ],
+)
 def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw, second):
     world = Outage({"a": 3}, copies=2)
     world.git.commit("a", bad=("a", flaw))
@@ -198,7 +247,7 @@ def test_nothing_is_advised_against_a_successor_that_may_still_be_starting(flaw,
     assert any("a-2" in text for text in texts) == second
 
 
-@pytest.mark.parametrize("pool", ["a", "cp"])
+@pytest.mark.parametrize("pool", ["a", pytest.param("cp", marks=pytest.mark.deep)])
 def test_explain_offers_the_retry_once_a_hook_has_failed(pool):
     spec, host = retries(stalled(pool, hooks=True))
     assert ("if the spec of" in spec.text.lower(), "if the host of" in host.text.lower()) == (True, True)
@@ -211,6 +260,7 @@ def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor
     assert [each.text for each in world.remedies() if "a-4" in each.text] == []
 
 
+@pytest.mark.deep
 def test_after_a_revert_the_other_remedies_say_what_they_mean_for_the_successor():
     _, run, *others = (each.text for each in reverted(**ONLY_A_HOOK).remedies())
     assert says(run, "start a run", "keeps a-3")

@@ -8,7 +8,7 @@ from guards.output.ending import format_ending
 from guards.shared.messages.remedies import Purpose, Remedy, multi_command_remedy, safe_remedy, sort_by_risk
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.advice import commands_in
-from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, retries, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDED_SUCCESSORS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import BEFORE
 
 pytestmark = pytest.mark.thorough
@@ -27,8 +27,7 @@ def assert_offered_but_not_first(world):
     assert world.remedies()[0].loss == "nothing"
 
 
-@GUARDS
-@pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
+@GUARDED_SUCCESSORS
 def test_commands_lead_with_the_retry_and_it_finishes_the_revert(pool, successor, guard):
     world = reverted(pool, **guard)
     for verb in ("explain", "status"):
@@ -50,7 +49,6 @@ def test_run_that_the_revert_ends_leads_with_the_retry():
     assert retries(world) == [world.remedies()[0]]
 
 
-@pytest.mark.deep
 def test_page_leads_with_the_retry():
     world = reverted()
     world.run(seconds=3600)

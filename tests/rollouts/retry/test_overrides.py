@@ -6,7 +6,7 @@ from tests.rollouts.repair import outage
 from tests.rollouts.repair.outage import Outage
 from tests.rollouts.replicated.disturbances import CLUSTER
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, everything_printed, stalled
+from tests.rollouts.retry.stalled import ONLY_A_HOOK, correct, everything_printed, stalled
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
 
@@ -31,14 +31,14 @@ def assert_only_postpones_the_scale_down(world):
     assert "gate open" not in printed
 
 
-@GUARDS
+@pytest.mark.parametrize("guard", [ONLY_A_HOOK, pytest.param({}, marks=pytest.mark.deep)], ids=["hook", "check"])
 def test_scale_down_of_two_healthy_machines(guard):
     world = stalled(workers={"a": 3}, copies=2, strict=True, **guard)
     correct(world, "a")
     assert_only_postpones_the_scale_down(world)
 
 
-@GUARDS
+@pytest.mark.parametrize("guard", [pytest.param(ONLY_A_HOOK, marks=pytest.mark.deep), {}], ids=["hook", "check"])
 def test_scale_down_of_the_successor_and_a_healthy_machine(guard, monkeypatch):
     break_the_disk_of("a-6", monkeypatch)
     world = Outage({"a": 3}, copies=2, strict=True, deletion_order="Oldest", replenish_after=5000, **guard)

@@ -7,7 +7,7 @@ import pytest
 from guards.simulator import etcd_faults, faults
 from tests.rollouts.repair.outage import CLOSED_WINDOW, Outage
 from tests.rollouts.replicated.scenario import NO_STORAGE
-from tests.rollouts.retry.stalled import GUARDS, ONLY_A_HOOK, correct, reverted, stalled
+from tests.rollouts.retry.stalled import GUARDED_SUCCESSORS, GUARDS, ONLY_A_HOOK, correct, reverted, stalled
 from tests.support.driver import Killed
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
@@ -17,8 +17,6 @@ from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 
 pytestmark = pytest.mark.thorough
 
-POOLS = pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), ("cp", "cp-4")])
-
 
 def cleanups(world):
     """Return the machine, the successor and `prepared` of each `afterMachine` hook that has succeeded."""
@@ -26,8 +24,7 @@ def cleanups(world):
     return [(each.machine, each.values["successor"], each.values["prepared"]) for each in calls]
 
 
-@GUARDS
-@POOLS
+@GUARDED_SUCCESSORS
 def test_named_successor_is_replaced_under_the_same_record(pool, successor, guard):
     world = reverted(pool, **guard)
     world.run(f"-p repairMachines={successor}").succeeded()
@@ -36,8 +33,7 @@ def test_named_successor_is_replaced_under_the_same_record(pool, successor, guar
     assert {key for each in revisions for key in (each.status or {}).get("replacements") or ()} == {f"{pool}-1"}
 
 
-@GUARDS
-@POOLS
+@GUARDED_SUCCESSORS
 @pytest.mark.parametrize("flags", ["", "-p repairMachines=a-2", "--repair -p repairMachines={}"])
 def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard, flags):
     world = reverted(pool, **guard)
@@ -45,16 +41,26 @@ def test_successor_stays_unless_an_ordinary_run_names_it(pool, successor, guard,
     assert world.permitted == [f"{pool}-1"]
 
 
-@GUARDS
-@POOLS
+@GUARDED_SUCCESSORS
 def test_name_lifts_nothing_for_a_successor_that_is_up_to_date(pool, successor, guard):
     world = stalled(pool, **guard)
     assert world.run(f"-p repairMachines={successor}", seconds=600).exit != 0
     assert world.permitted == [f"{pool}-1"]
 
 
-@GUARDS
-@pytest.mark.parametrize(("pool", "names"), [("a", "a-2"), ("a", "a-3"), ("a", "a-2 a-3"), ("cp", "cp-2 cp-4")])
+@pytest.mark.parametrize(
+    ("pool", "names", "guard"),
+    [
+        pytest.param("a", "a-2", ONLY_A_HOOK, id="a-a-2-hook"),
+        pytest.param("a", "a-3", {}, id="a-a-3-check"),
+        pytest.param("a", "a-2 a-3", ONLY_A_HOOK, id="a-a-2 a-3-hook"),
+        pytest.param("cp", "cp-2 cp-4", {}, id="cp-cp-2 cp-4-check"),
+        pytest.param("a", "a-2", {}, id="a-a-2-check", marks=pytest.mark.deep),
+        pytest.param("a", "a-3", ONLY_A_HOOK, id="a-a-3-hook", marks=pytest.mark.deep),
+        pytest.param("a", "a-2 a-3", {}, id="a-a-2 a-3-check", marks=pytest.mark.deep),
+        pytest.param("cp", "cp-2 cp-4", ONLY_A_HOOK, id="cp-cp-2 cp-4-hook", marks=pytest.mark.deep),
+    ],
+)
 def test_nothing_goes_while_the_controller_would_pick_a_healthy_machine(pool, names, guard):
     world = stalled(pool, **guard)
     correct(world, pool)
@@ -83,9 +89,19 @@ def test_deferred_hook_or_check_holds_the_next_machine_if_it_fails_again(guard):
     assert world.permitted == ["cp-1", "cp-4"]
 
 
-@pytest.mark.parametrize("other", ["b-1", "cp-2"])
-@pytest.mark.parametrize("budget", [1, 2])
-@pytest.mark.parametrize("fault", [faults.not_ready, extra_faults.pressure])
+@pytest.mark.parametrize(
+    ("fault", "budget", "other"),
+    [
+        (faults.not_ready, 2, "b-1"),
+        (extra_faults.pressure, 2, "b-1"),
+        (extra_faults.pressure, 1, "cp-2"),
+        pytest.param(faults.not_ready, 1, "b-1", marks=pytest.mark.deep),
+        pytest.param(faults.not_ready, 1, "cp-2", marks=pytest.mark.deep),
+        pytest.param(faults.not_ready, 2, "cp-2", marks=pytest.mark.deep),
+        pytest.param(extra_faults.pressure, 1, "b-1", marks=pytest.mark.deep),
+        pytest.param(extra_faults.pressure, 2, "cp-2", marks=pytest.mark.deep),
+    ],
+)
 def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, fault):
     world = reverted(workers={"a": 2, "b": 1}, budget=budget)
     world.fail(other, fault=fault, seconds=30)
@@ -93,7 +109,7 @@ def test_retry_needs_every_other_machine_whatever_the_budget(other, budget, faul
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.parametrize("silent", ["a-2", "cp-2"])
+@pytest.mark.parametrize("silent", [pytest.param("a-2", marks=pytest.mark.deep), "cp-2"])
 def test_retry_waits_for_the_heartbeat_of_every_other_node(silent):
     world = reverted(connected=True)
     world.mute(silent, until=800)
@@ -193,7 +209,7 @@ def test_successor_stays_while_a_pending_upgrade_keeps_cluster_api_from_creating
     assert world.permitted == ["a-1"]
 
 
-@POOLS
+@pytest.mark.parametrize(("pool", "successor"), [("a", "a-3"), pytest.param("cp", "cp-4", marks=pytest.mark.deep)])
 def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_recorded(pool, successor):
     world = reverted(pool, hooks=True)
     world.run(f"-p repairMachines={successor}").succeeded()
@@ -201,7 +217,10 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
 
-@pytest.mark.parametrize("event", ["hook", "decision", "grant", "removal", "ready"])
+@pytest.mark.parametrize(
+    "event",
+    ["hook", "removal", *(pytest.param(event, marks=pytest.mark.deep) for event in ("decision", "grant", "ready"))],
+)
 def test_retry_survives_a_killed_pod(event):
     world = reverted(hooks=True)
     world.on(event, world.cluster.end_pod, Killed)

@@ -10,9 +10,19 @@ from tests.rollouts.replicated.test_worlds import CHECKED, SMALL, assert_no_viol
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.parametrize("reverts", [True, False], ids=["revert", "correction"])
-@pytest.mark.parametrize("hooks", [True, False], ids=["hook", "check"])
-@pytest.mark.parametrize("pool", ["a", "cp"])
+@pytest.mark.parametrize(
+    ("pool", "hooks", "reverts"),
+    [
+        pytest.param("a", True, True, id="a-hook-revert"),
+        pytest.param("a", False, False, id="a-check-correction"),
+        pytest.param("cp", True, False, id="cp-hook-correction"),
+        pytest.param("a", True, False, id="a-hook-correction", marks=pytest.mark.deep),
+        pytest.param("a", False, True, id="a-check-revert", marks=pytest.mark.deep),
+        pytest.param("cp", True, True, id="cp-hook-revert", marks=pytest.mark.deep),
+        pytest.param("cp", False, True, id="cp-check-revert", marks=pytest.mark.deep),
+        pytest.param("cp", False, False, id="cp-check-correction", marks=pytest.mark.deep),
+    ],
+)
 def test_way_back_needs_no_override_and_loses_no_volume(pool: str, hooks: bool, reverts: bool) -> None:
     storage = {"storage_pools": (pool,), "copies": 2 if pool == "a" else 3, "settings": replace(CHECKED, hooks=hooks)}
     world = assert_no_violation(replace(SMALL, changed=(pool,), bad=(pool, NO_STORAGE), reverts=reverts, **storage))

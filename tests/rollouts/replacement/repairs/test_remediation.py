@@ -10,8 +10,15 @@ from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import LONG_SOAK, Lab
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("wait", ["soak", "failing check"])
+@pytest.mark.parametrize(
+    ("wait", "pool"),
+    [
+        ("soak", "cp"),
+        ("failing check", "w"),
+        pytest.param("soak", "w", marks=pytest.mark.deep),
+        pytest.param("failing check", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_remediation_deletes_a_stuck_new_machine_without_waiting_for_its_soak_time_or_health_check(pool, wait):
     lab = hung_successor(pool)
     if wait == "failing check":

@@ -59,7 +59,12 @@ def test_run_after_a_revert_replaces_the_stuck_machine_without_opening_a_second_
 
 @pytest.mark.parametrize(
     ("pool", "hold"),
-    [("cp", {"windows": CLOSED_WINDOW}), ("w", {"windows": CLOSED_WINDOW}), ("w", APPROVAL), ("w", LONG_SOAK)],
+    [
+        ("cp", {"windows": CLOSED_WINDOW}),
+        pytest.param("w", {"windows": CLOSED_WINDOW}, marks=pytest.mark.deep),
+        ("w", APPROVAL),
+        ("w", LONG_SOAK),
+    ],
     ids=["cp-window", "w-window", "w-approval", "w-soak"],
 )
 def test_new_machine_that_was_never_ready_is_removed_without_waiting_for_window_approval_or_soak(pool, hold):
@@ -116,8 +121,17 @@ def test_failing_health_check_blocks_reverting_a_new_machine_once_that_machine_h
     assert lab.permitted == [f"{pool}-1"]
 
 
-@both_pools
-@pytest.mark.parametrize("seen", ["NotReady", "without a Node", "not at all"])
+@pytest.mark.parametrize(
+    ("seen", "pool"),
+    [
+        ("NotReady", "cp"),
+        ("without a Node", "w"),
+        ("not at all", "cp"),
+        pytest.param("NotReady", "w", marks=pytest.mark.deep),
+        pytest.param("without a Node", "cp", marks=pytest.mark.deep),
+        pytest.param("not at all", "w", marks=pytest.mark.deep),
+    ],
+)
 def test_failing_check_blocks_removing_a_new_machine_after_a_revert_if_the_machine_was_once_ready(pool, seen):
     lab, name = Lab(pool), f"{pool}-4"
     lab.check_fails_after_a_removal()
