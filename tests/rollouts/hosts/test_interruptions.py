@@ -63,9 +63,16 @@ def kill_at_every_write(new_lab: Callable[[], Homelab], *, arrives: bool, outage
     assert kinds == {"Lease", "RolloutPermit"}
 
 
-@SIDES
 @pytest.mark.parametrize("outage", [0, pytest.param(150, marks=pytest.mark.deep)])
-@pytest.mark.parametrize("name", ["w-1", "cp-1"])
+@pytest.mark.parametrize(
+    ("name", "arrives"),
+    [
+        pytest.param("w-1", False, id="w-1-before"),
+        pytest.param("cp-1", True, id="cp-1-after"),
+        pytest.param("w-1", True, id="w-1-after", marks=pytest.mark.deep),
+        pytest.param("cp-1", False, id="cp-1-before", marks=pytest.mark.deep),
+    ],
+)
 def test_pod_killed_at_any_write_reboots_the_old_installation_once_and_finishes(name, outage, arrives):
     kill_at_every_write(lambda: Scene(name), arrives=arrives, outage=outage)
 

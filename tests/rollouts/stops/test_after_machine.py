@@ -43,8 +43,15 @@ def test_run_finishes_the_hooks_and_the_next_run_needs_no_acknowledgement(pool):
     lab.run().succeeded()
 
 
-@both_pools
-@pytest.mark.parametrize("wait", ["soak", "check"])
+@pytest.mark.parametrize(
+    ("wait", "pool"),
+    [
+        ("soak", "cp"),
+        ("check", "w"),
+        pytest.param("soak", "w", marks=pytest.mark.deep),
+        pytest.param("check", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_soak_and_failing_check_may_outlast_the_timeout(pool, wait):
     lab = stopping_at(f"{pool}-1", "cp", "w", hooks={}) if pool == "cp" else stopping_at("w-1", "w", hooks={})
     if wait == "check":
@@ -250,7 +257,7 @@ def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
 
 
 @pytest.mark.parametrize("is_active", [True, False])
-@pytest.mark.parametrize("contract", ["1", "2", CONTRACT])
+@pytest.mark.parametrize("contract", [pytest.param("1", marks=pytest.mark.deep), "2", CONTRACT])
 def test_only_a_template_of_this_version_is_trusted_to_take_no_other_machine(is_active, contract):
     lab = in_the_first_machine()
     if not is_active:

@@ -8,7 +8,6 @@ from tests.support.rollouts.harness import CP
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, DAY, HOUR
 
 pytestmark = pytest.mark.thorough
-BOTH = pytest.mark.parametrize("starts", ["continue", "all"])
 
 
 def interrupted(site, creator="", **arguments):
@@ -36,7 +35,15 @@ def until_created(site):
     return run
 
 
-@pytest.mark.parametrize("ending", ["stop", "terminate", "delete", "crash"])
+@pytest.mark.parametrize(
+    "ending",
+    [
+        pytest.param("stop", marks=pytest.mark.deep),
+        "terminate",
+        pytest.param("delete", marks=pytest.mark.deep),
+        "crash",
+    ],
+)
 def test_an_ending_that_is_not_listed_is_never_continued(install, ending):
     site = install("all")
     site.push("cp", "w")
@@ -66,12 +73,12 @@ def test_the_old_setting_continues_nothing(install):
     only_notifies(interrupted(install("lost-events")))
 
 
-@BOTH
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_users_own_workflow_is_not_continued(install, starts):
     only_notifies(interrupted(install(starts), "workflow"))
 
 
-@BOTH
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_repair_is_not_continued(install, starts):
     site = install(starts)
     site.break_node("w-1")
@@ -82,7 +89,7 @@ def test_a_repair_is_not_continued(install, starts):
     only_notifies(site)
 
 
-@BOTH
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_restored_cluster_is_not_continued(install, starts):
     site = interrupted(install(None))
     site.idle(2 * DAY)
@@ -244,8 +251,15 @@ def test_it_goes_on_while_each_run_replaces_a_machine(install):
     assert not site.notices
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("has_accident", [False, True])
+@pytest.mark.parametrize(
+    ("has_accident", "pool"),
+    [
+        (False, "w"),
+        (True, "cp"),
+        pytest.param(False, "cp", marks=pytest.mark.deep),
+        pytest.param(True, "w", marks=pytest.mark.deep),
+    ],
+)
 def test_a_commit_that_does_not_boot_costs_one_machine(install, pool, has_accident):
     site = install("all")
     site.push(pool, boots=False)
@@ -286,7 +300,7 @@ def test_an_undelivered_notification_stops_the_ping_and_is_repeated(install):
     assert len(site.notices) == 1
 
 
-@BOTH
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 @pytest.mark.parametrize("change", ["more-workers", "more-members", "health-check"])
 def test_routine_changes_cause_no_notification(install, starts, change):
     site = install(starts)

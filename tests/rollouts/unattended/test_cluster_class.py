@@ -37,7 +37,7 @@ class Classy(Installation):
         return item
 
 
-@pytest.mark.parametrize("removals", [1, 3, 4])
+@pytest.mark.parametrize("removals", [pytest.param(1, marks=pytest.mark.deep), 3, 4])
 def test_an_interrupted_upgrade_is_continued_with_its_workers(install, removals):
     site = install(kind=Classy, provider="kubeadm")
     site.upgrade()

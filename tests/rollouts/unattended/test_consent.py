@@ -155,8 +155,17 @@ def test_machine_stays_if_another_fails_or_leaves_during_the_question(install, s
     assert "had been asked for" in site.runs[-1].sentence
 
 
-@pytest.mark.parametrize("seconds", [0, 60], ids=["in the second of the read", "later"])
-@pytest.mark.parametrize(("situation", "pool"), [(healthy_member, "cp"), (outdated_successor, "w")])
+@pytest.mark.parametrize(
+    ("situation", "pool", "seconds"),
+    [
+        pytest.param(healthy_member, "cp", 0, id="healthy_member-cp-in the second of the read"),
+        pytest.param(outdated_successor, "w", 60, id="outdated_successor-w-later"),
+        pytest.param(healthy_member, "cp", 60, id="healthy_member-cp-later", marks=pytest.mark.deep),
+        pytest.param(
+            outdated_successor, "w", 0, id="outdated_successor-w-in the second of the read", marks=pytest.mark.deep
+        ),
+    ],
+)
 def test_commit_during_the_question_never_reaches_the_successor(install, situation, pool, seconds):
     site, name, flags = prepared(install, situation)
     assert not replaces(site, name, flags, lambda: (site.live(seconds), site.push(pool), site.live(seconds)))

@@ -17,7 +17,6 @@ from tests.support.simulator import permit_edits
 from tests.support.simulator.extra_faults import recover
 
 pytestmark = pytest.mark.thorough
-DEEP = pytest.mark.deep
 CONTROL_PLANE = {"cluster.x-k8s.io/control-plane": ""}
 
 
@@ -89,7 +88,12 @@ OBJECTIONS = {
 
 @pytest.mark.parametrize("fault", [faults.cut_power, faults.not_ready], ids=["etcd is down", "etcd runs"])
 @pytest.mark.parametrize(
-    "objection", ["a member does not answer", *(pytest.param(name, marks=DEEP) for name in ("an alarm", "no leader"))]
+    "objection",
+    [
+        "a member does not answer",
+        pytest.param("an alarm", marks=pytest.mark.deep),
+        pytest.param("no leader", marks=pytest.mark.deep),
+    ],
 )
 def test_it_stays_and_pages_unless_each_other_member_answers_as_healthy(install, fault, objection):
     site = checked(install)
@@ -135,7 +139,9 @@ def test_if_no_run_can_start_it_pages_and_the_printed_override_releases_it(insta
     assert_replaced(site)
 
 
-@pytest.mark.parametrize("fault", [faults.not_ready, etcd_faults.stop_etcd, pytest.param(faults.cut_power, marks=DEEP)])
+@pytest.mark.parametrize(
+    "fault", [faults.not_ready, etcd_faults.stop_etcd, pytest.param(faults.cut_power, marks=pytest.mark.deep)]
+)
 def test_the_permit_is_revoked_if_a_second_member_fails(install, fault):
     site = checked(install)
     block_the_provider(site)
@@ -163,7 +169,6 @@ def test_two_of_five_members_both_stay_although_the_provider_would_remove_one(in
     assert held_pages(site)
 
 
-@DEEP
 def test_a_member_that_died_with_a_worker_stays(install):
     site = checked(install)
     faults.cut_power(site, "cp-2")
@@ -275,7 +280,6 @@ def test_two_failed_successors_in_a_row_end_it(install):
     assert any("2 successors in a row" in page for page in held_pages(site))
 
 
-@DEEP
 def test_a_bad_commit_still_costs_one_machine_and_its_revert_finishes(install):
     site = checked(install, startup_seconds=300)
     site.push("cp", boots=False)

@@ -21,8 +21,15 @@ def terminate_early(site, seconds: float = 30):
     return run
 
 
-@pytest.mark.parametrize("seconds", [0, 30])
-@pytest.mark.parametrize("starts", [None, "all"])
+@pytest.mark.parametrize(
+    ("starts", "seconds"),
+    [
+        (None, 0),
+        ("all", 30),
+        pytest.param(None, 30, marks=pytest.mark.deep),
+        pytest.param("all", 0, marks=pytest.mark.deep),
+    ],
+)
 def test_no_machine_goes_until_a_person_submits(install, starts, seconds):
     site = install(starts)
     terminate_early(site, seconds)

@@ -3,14 +3,11 @@
 import pytest
 
 from guards.simulator import faults
-from tests.rollouts.unattended.argo import LOST_PODS
 from tests.rollouts.unattended.installation import PASS
 from tests.support.rollouts.harness import CP
 from tests.support.rollouts.lab import CLOSED_WINDOW, DAY, HOUR
 
 pytestmark = pytest.mark.thorough
-BOTH = pytest.mark.parametrize("starts", ["continue", "all"])
-ALIKE = pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 
 
 def finishes_alone(site):
@@ -77,8 +74,15 @@ def test_a_worker_commit(install, starts):
     needs_the_opt_in(site)
 
 
-@BOTH
-@pytest.mark.parametrize("windows", ["", "mon 00:30 6h"])
+@pytest.mark.parametrize(
+    ("windows", "starts"),
+    [
+        ("", "all"),
+        ("mon 00:30 6h", "continue"),
+        pytest.param("", "continue", marks=pytest.mark.deep),
+        pytest.param("mon 00:30 6h", "all", marks=pytest.mark.deep),
+    ],
+)
 def test_a_worker_commit_during_a_run(install, starts, windows):
     site = install(starts, windows=windows)
     site.push("cp")
@@ -89,7 +93,7 @@ def test_a_worker_commit_during_a_run(install, starts, windows):
     needs_the_opt_in(site)
 
 
-@BOTH
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_certificate_rotation(install, starts):
     site = install(starts, provider="kubeadm")
     site.push("cp")
@@ -100,7 +104,7 @@ def test_a_certificate_rotation(install, starts):
     assert not site.notices
 
 
-@pytest.mark.parametrize("starts", ["lost-events", "continue", "all"])
+@pytest.mark.parametrize("starts", ["lost-events", pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_lost_event(install, starts):
     site = install(starts)
     site.push("cp", "w", is_lost=True)
@@ -108,8 +112,15 @@ def test_a_lost_event(install, starts):
     assert not site.notices
 
 
-@BOTH
-@pytest.mark.parametrize("removals", [0, 1])
+@pytest.mark.parametrize(
+    ("removals", "starts"),
+    [
+        (0, "all"),
+        (1, "continue"),
+        pytest.param(0, "continue", marks=pytest.mark.deep),
+        pytest.param(1, "all", marks=pytest.mark.deep),
+    ],
+)
 def test_a_lifted_hold(install, starts, removals):
     site = install(starts)
     site.push("cp", "w")
@@ -121,8 +132,17 @@ def test_a_lifted_hold(install, starts, removals):
     finishes_alone(site)
 
 
-@pytest.mark.parametrize(("starts", "has_report"), [("continue", True), ("all", False)])
-@pytest.mark.parametrize("how", LOST_PODS)
+@pytest.mark.parametrize(
+    ("how", "starts", "has_report"),
+    [
+        ("deleted", "all", False),
+        ("killed", "continue", True),
+        ("power-cut", "continue", True),
+        pytest.param("deleted", "continue", True, marks=pytest.mark.deep),
+        pytest.param("killed", "all", False, marks=pytest.mark.deep),
+        pytest.param("power-cut", "all", False, marks=pytest.mark.deep),
+    ],
+)
 def test_a_pod_that_is_lost_for_good(install, starts, how, has_report):
     site = install(starts)
     site.push("cp", "w")
@@ -131,7 +151,7 @@ def test_a_pod_that_is_lost_for_good(install, starts, how, has_report):
     assert not site.notices
 
 
-@BOTH
+@pytest.mark.parametrize("starts", ["continue", "all"])
 def test_a_full_workflow(install, starts):
     site = install(starts)
     site.push("cp", "w")
@@ -140,7 +160,7 @@ def test_a_full_workflow(install, starts):
     assert not site.urgent
 
 
-@ALIKE
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_deadline(install, starts):
     site = install(starts, deadline="30s")
     site.push("cp", "w")
@@ -148,7 +168,7 @@ def test_a_deadline(install, starts):
     needs_a_submit(site, acknowledge="true")
 
 
-@ALIKE
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_host_that_is_ready_after_the_timeout(install, starts):
     site = install(starts)
     site.plan("cp-4", provision=HOUR)
@@ -157,7 +177,7 @@ def test_a_host_that_is_ready_after_the_timeout(install, starts):
     needs_a_submit(site, since=site.seconds, acknowledge="true")
 
 
-@ALIKE
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_a_workload_outage(install, starts):
     site = install(starts)
     site.push("cp", "w")
@@ -169,7 +189,7 @@ def test_a_workload_outage(install, starts):
     needs_a_submit(site, since=site.seconds, acknowledge="true")
 
 
-@ALIKE
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_an_outdated_pool_that_is_left_paused(install, starts):
     site = install(starts)
     site.push("cp", "w")
@@ -247,7 +267,15 @@ def test_a_product_upgrade_is_silent_and_the_next_commit_rolls(install):
     finishes_alone(site)
 
 
-@pytest.mark.parametrize("starts", [None, "lost-events", "continue", "all"])
+@pytest.mark.parametrize(
+    "starts",
+    [
+        None,
+        pytest.param("lost-events", marks=pytest.mark.deep),
+        pytest.param("continue", marks=pytest.mark.deep),
+        "all",
+    ],
+)
 def test_a_stop_outlives_the_ttl_and_a_restart_of_the_event_source(install, starts):
     site = install(starts)
     site.push("cp", "w")

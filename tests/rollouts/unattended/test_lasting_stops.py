@@ -21,7 +21,15 @@ def assert_submit_finishes(site):
     assert site.converged
 
 
-@pytest.mark.parametrize("how", ["command", "stop", "terminate", "delete"])
+@pytest.mark.parametrize(
+    "how",
+    [
+        "command",
+        pytest.param("stop", marks=pytest.mark.deep),
+        "terminate",
+        pytest.param("delete", marks=pytest.mark.deep),
+    ],
+)
 def test_a_version_bump_of_every_pool_stays_held(install, how):
     site = stopped_workers(install, "all" if how == "command" else None, how)
     site.push("w", "cp")

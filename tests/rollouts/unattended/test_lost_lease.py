@@ -101,8 +101,17 @@ def test_preflight_refuses_every_run_of_the_backstop(origin):
     assert why_stop_refuses_run(LOST_RECORD, Submission(name="a", uid="a", origin=origin, created_at=NOON), None)
 
 
-@pytest.mark.parametrize("has_work", [True, False])
-@pytest.mark.parametrize("source", ["status", "explain", "notice"])
+@pytest.mark.parametrize(
+    ("source", "has_work"),
+    [
+        ("status", False),
+        ("explain", True),
+        ("notice", True),
+        pytest.param("status", True, marks=pytest.mark.deep),
+        pytest.param("explain", False, marks=pytest.mark.deep),
+        pytest.param("notice", False, marks=pytest.mark.deep),
+    ],
+)
 def test_the_loss_is_shown_with_a_command_that_ends_it(install, source, has_work):
     site = stopped_and_lost(install) if has_work else install()
     site.lose_lease()
@@ -217,8 +226,15 @@ def with_dead_worker(install, starts="continue"):
     return site
 
 
-@LOSSES
-@pytest.mark.parametrize("starts", [None, "continue"])
+@pytest.mark.parametrize(
+    ("starts", "lose"),
+    [
+        (None, lose_both_records),
+        ("continue", JudgedInstallation.lose_lease),
+        pytest.param(None, JudgedInstallation.lose_lease, marks=pytest.mark.deep),
+        pytest.param("continue", lose_both_records, marks=pytest.mark.deep),
+    ],
+)
 @pytest.mark.parametrize("arguments", [{}, {"repair": "true"}, {"replaceMachine": "w-2"}])
 def test_a_machine_that_is_already_down_goes_only_if_it_is_named(install, lose, starts, arguments):
     site = with_dead_worker(install, starts)
@@ -285,8 +301,15 @@ def test_a_machine_that_has_recovered_or_fails_later_is_no_last_copy(install, lo
     assert last_copies(site) == []
 
 
-@LOSSES
-@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize(
+    ("pool", "lose"),
+    [
+        ("cp", JudgedInstallation.lose_lease),
+        ("w", lose_both_records),
+        pytest.param("cp", lose_both_records, marks=pytest.mark.deep),
+        pytest.param("w", JudgedInstallation.lose_lease, marks=pytest.mark.deep),
+    ],
+)
 def test_a_machine_that_never_had_a_node_has_no_copy(install, lose, pool):
     site = install()
     site.push(pool, boots=False)

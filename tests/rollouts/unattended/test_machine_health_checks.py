@@ -256,7 +256,7 @@ def test_run_acknowledges_no_failure(install):
     assert "[last-run]" in settle(site).sentence
 
 
-@pytest.mark.parametrize("ending", ["command", "stop", "terminate", "delete"])
+@pytest.mark.parametrize("ending", ["command", pytest.param("stop", marks=pytest.mark.deep), "terminate", "delete"])
 def test_run_that_a_person_has_ended_is_not_started_again(install, ending):
     site = checked(install)
     add_check(site, lambda: True)

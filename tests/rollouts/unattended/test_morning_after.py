@@ -99,7 +99,13 @@ def sleep(site: Installation) -> None:
 
 @pytest.mark.parametrize("has_later_runs", [False, True], ids=["quiet", "refused-runs"])
 @pytest.mark.parametrize(
-    "failure", [member_never_boots, worker_never_boots, two_workers_fail, step_crashes_beside_a_dead_member]
+    "failure",
+    [
+        member_never_boots,
+        pytest.param(worker_never_boots, marks=pytest.mark.deep),
+        pytest.param(two_workers_fail, marks=pytest.mark.deep),
+        pytest.param(step_crashes_beside_a_dead_member, marks=pytest.mark.deep),
+    ],
 )
 def test_cause_and_timeline_outlast_the_night(install, failure, has_later_runs: bool) -> None:
     site = install()
@@ -118,6 +124,7 @@ def test_cause_and_timeline_outlast_the_night(install, failure, has_later_runs: 
         assert related is None
 
 
+@pytest.mark.deep
 def test_explain_keeps_a_cause_that_has_gone_overnight(install) -> None:
     site = install()
     evening, cause = fail(site, two_workers_fail)
@@ -129,6 +136,7 @@ def test_explain_keeps_a_cause_that_has_gone_overnight(install) -> None:
     assert_still_told(command_line(site), evening, cause)
 
 
+@pytest.mark.deep
 def test_report_of_a_persons_refused_run_leads_to_the_failure(install) -> None:
     site = install()
     evening, cause = fail(site, worker_never_boots)
@@ -206,6 +214,7 @@ def test_failed_hook_outlasts_its_pod_and_keeps_its_log_behind_a_refused_run() -
     assert cli("explain")["hookLog"]["lines"] == ["the disk is busy"]
 
 
+@pytest.mark.deep
 def test_cause_that_only_an_event_had_outlasts_that_event(monkeypatch: pytest.MonkeyPatch) -> None:
     lab, end_node, cause = Outage({"w": 2}, hooks=True), Run._end_node, 'secret "ssh-key" not found'
 

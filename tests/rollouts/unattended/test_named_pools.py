@@ -73,8 +73,15 @@ def test_a_new_stop_holds_the_named_pool_again_and_its_advice_keeps_the_name(ins
         assert text.count("capi-rollout submit") == text.count("--pool x") > 0, text
 
 
-@pytest.mark.parametrize("starts", ["continue", "all"])
-@pytest.mark.parametrize("ending", ["lose_pod", "overflow"])
+@pytest.mark.parametrize(
+    ("ending", "starts"),
+    [
+        ("lose_pod", "all"),
+        ("overflow", "continue"),
+        pytest.param("lose_pod", "continue", marks=pytest.mark.deep),
+        pytest.param("overflow", "all", marks=pytest.mark.deep),
+    ],
+)
 def test_the_backstop_continues_only_the_named_pool(install, starts, ending):
     site = committed(install, starts)
     site.submit(pools="x")
@@ -94,8 +101,15 @@ def test_the_backstop_does_not_take_an_interrupted_run_for_a_new_change(install)
     assert [(run.parameters.pools, run.exit) for run in site.automatic_runs] == [(("x",), 0)]
 
 
-@pytest.mark.parametrize("starts", [None, "all"])
-@pytest.mark.parametrize("edit", ["commit", "scaling"])
+@pytest.mark.parametrize(
+    ("edit", "starts"),
+    [
+        ("commit", None),
+        ("scaling", "all"),
+        pytest.param("commit", "all", marks=pytest.mark.deep),
+        pytest.param("scaling", None, marks=pytest.mark.deep),
+    ],
+)
 def test_a_triggered_run_leaves_what_the_person_left(install, starts, edit):
     site = committed(install, starts)
     site.submit(pools="x")
@@ -158,6 +172,7 @@ def test_an_unknown_name_is_refused_with_the_pools_and_ends_no_stop(install):
     assert "MachineDeployment x was stopped" in cli(site, "explain")
 
 
+@pytest.mark.deep
 def test_status_shows_the_other_pool_as_outside_the_run(install):
     site = committed(install)
     site.submit(pools="x")

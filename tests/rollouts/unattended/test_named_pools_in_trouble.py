@@ -53,7 +53,7 @@ def test_a_repair_advises_no_run_of_the_pool_that_was_left(install, repair):
     assert_advises_only("x", settle(site).sentence)
 
 
-@pytest.mark.parametrize("starts", ["continue", "all"])
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 @pytest.mark.parametrize("edit", ["w", "x"])
 def test_a_commit_during_a_run_of_the_control_plane_and_one_pool(install, starts, edit):
     site = committed(install, starts)

@@ -11,8 +11,6 @@ from tests.rollouts.unattended.news_judge import STUCK_AFTER, JudgedInstallation
 from tests.support.rollouts.lab import APPROVAL, DAY, HOUR, LONG_SOAK
 
 pytestmark = pytest.mark.thorough
-ENDINGS = pytest.mark.parametrize("ending", ["stop", "terminate", "delete", "crash", "overflow"])
-CHOICES = pytest.mark.parametrize("choice", ["hold", "brake", "turn"])
 
 
 @pytest.fixture
@@ -48,7 +46,16 @@ def waiting_by(judged, choice):
     return site
 
 
-@ENDINGS
+@pytest.mark.parametrize(
+    "ending",
+    [
+        pytest.param("stop", marks=pytest.mark.deep),
+        "terminate",
+        pytest.param("delete", marks=pytest.mark.deep),
+        pytest.param("crash", marks=pytest.mark.deep),
+        pytest.param("overflow", marks=pytest.mark.deep),
+    ],
+)
 def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged, ending):
     site = judged("lost-events")
     site.plan("cp-4", boot=NEVER)
@@ -63,7 +70,16 @@ def test_a_successor_that_never_boots_is_announced_however_the_run_ended(judged,
     assert not sent_within(site, 3 * HOUR)
 
 
-@ENDINGS
+@pytest.mark.parametrize(
+    "ending",
+    [
+        "stop",
+        pytest.param("terminate", marks=pytest.mark.deep),
+        pytest.param("delete", marks=pytest.mark.deep),
+        "crash",
+        pytest.param("overflow", marks=pytest.mark.deep),
+    ],
+)
 def test_a_failure_a_second_one_and_the_recovery_are_each_announced_at_the_next_pass(judged, ending):
     site = ended(judged, ending)
     for name in ("w-1", "cp-2"):
@@ -92,6 +108,7 @@ def test_a_machine_that_flaps_causes_three_messages_a_day_and_the_last_is_the_wo
     assert "all machines are available again" in site.messages[-1].text
 
 
+@pytest.mark.deep
 def test_what_the_failed_run_has_reported_is_no_news(judged):
     site = judged()
     site.push("cp", boots=False)
@@ -100,6 +117,7 @@ def test_what_the_failed_run_has_reported_is_no_news(judged):
     assert not site.notices
 
 
+@pytest.mark.deep
 def test_a_new_commit_does_not_delay_news(judged):
     site = ended(judged, "stop")
     site.live(PASS / 2)
@@ -117,7 +135,9 @@ def test_a_machine_that_fails_beside_a_stalled_run_is_a_second_cause(judged):
     assert urgencies(sent_within(site, HOUR)) == [True]
 
 
-@CHOICES
+@pytest.mark.parametrize(
+    "choice", ["hold", pytest.param("brake", marks=pytest.mark.deep), pytest.param("turn", marks=pytest.mark.deep)]
+)
 def test_a_chosen_wait_pages_nobody_and_is_recalled_weekly(judged, choice):
     site = waiting_by(judged, choice)
     site.idle(8 * DAY)
@@ -126,14 +146,18 @@ def test_a_chosen_wait_pages_nobody_and_is_recalled_weekly(judged, choice):
     assert site.messages[-1].at > 7 * DAY
 
 
-@CHOICES
+@pytest.mark.parametrize(
+    "choice", [pytest.param("hold", marks=pytest.mark.deep), pytest.param("brake", marks=pytest.mark.deep), "turn"]
+)
 def test_a_chosen_wait_pages_at_the_next_pass_after_a_machine_fails(judged, choice):
     site = waiting_by(judged, choice)
     site.fail("cp-2")
     assert urgencies(sent_within(site, PASS)) == [True]
 
 
-@CHOICES
+@pytest.mark.parametrize(
+    "choice", [pytest.param("hold", marks=pytest.mark.deep), "brake", pytest.param("turn", marks=pytest.mark.deep)]
+)
 def test_a_cluster_that_cannot_be_read_pages_after_stuck_after(judged, choice):
     site = waiting_by(judged, choice)
     site.idle(2 * DAY)
@@ -195,7 +219,7 @@ def test_a_brake_between_two_machines_pages_only_once_a_machine_fails(judged):
     assert True in urgencies(sent_within(site, PASS))
 
 
-@pytest.mark.parametrize("name", ["w-1", "cp-4"])
+@pytest.mark.parametrize("name", ["w-1", pytest.param("cp-4", marks=pytest.mark.deep)])
 def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judged, name):
     site = awaiting_approval(judged)
     assert urgencies(sent_within(site, HOUR + PASS)).count(True) == 1
@@ -207,6 +231,7 @@ def test_a_stuck_deletion_is_announced_after_the_reminder_of_a_waiting_run(judge
     assert not sent_within(site, 2 * HOUR)
 
 
+@pytest.mark.deep
 def test_a_replacement_that_ends_by_itself_is_no_second_cause(judged):
     site = awaiting_approval(judged)
     site.live(HOUR + PASS)
@@ -214,7 +239,7 @@ def test_a_replacement_that_ends_by_itself_is_no_second_cause(judged):
     assert True not in urgencies(sent_within(site, 2 * HOUR))
 
 
-@pytest.mark.parametrize("choice", ["hold", "brake"])
+@pytest.mark.parametrize("choice", ["hold", pytest.param("brake", marks=pytest.mark.deep)])
 def test_a_cluster_that_waits_for_its_turn_is_not_told_to_submit_after_a_hold_or_a_brake(judged, choice):
     site = judged(has_trigger=False)
     getattr(site, choice)()

@@ -54,7 +54,7 @@ def test_a_queued_submit_ends_no_stop(install, how):
     assert_stopped(site)
 
 
-@pytest.mark.parametrize("how", ["Stop", "Terminate", "Delete"])
+@pytest.mark.parametrize("how", ["Stop", pytest.param("Terminate", marks=pytest.mark.deep), "Delete"])
 def test_a_submit_in_the_second_of_the_stop_is_refused_and_its_advice_continues(install, how):
     site, run = in_the_first_worker(install)
     queued = site.submit()
@@ -66,7 +66,18 @@ def test_a_submit_in_the_second_of_the_stop_is_refused_and_its_advice_continues(
     settle(site).succeeded()
 
 
-@pytest.mark.parametrize("how", STOPS)
+@pytest.mark.parametrize(
+    "how",
+    [
+        pytest.param("stop", marks=pytest.mark.deep),
+        "stop --after-machine",
+        "Stop",
+        pytest.param("Terminate", marks=pytest.mark.deep),
+        "Delete",
+        "Terminate with a dead pod",
+        "Delete with a dead pod",
+    ],
+)
 def test_a_submit_after_the_stop_ends_it_even_if_it_must_queue(install, how):
     site, run = in_the_first_worker(install)
     STOPS[how](site, run)
@@ -215,8 +226,21 @@ def test_a_stop_from_a_clock_that_was_ahead_refuses_only_one_run(install):
     settle(site).succeeded()
 
 
-@pytest.mark.parametrize("repeats_steps", [False, True])
-@pytest.mark.parametrize("how", ["stop", "stop --after-machine", "Stop", "Terminate", "Terminate with a dead pod"])
+@pytest.mark.parametrize(
+    ("how", "repeats_steps"),
+    [
+        ("stop", True),
+        ("stop --after-machine", True),
+        ("Stop", False),
+        ("Terminate", False),
+        ("Terminate with a dead pod", True),
+        pytest.param("stop", False, marks=pytest.mark.deep),
+        pytest.param("stop --after-machine", False, marks=pytest.mark.deep),
+        pytest.param("Stop", True, marks=pytest.mark.deep),
+        pytest.param("Terminate", True, marks=pytest.mark.deep),
+        pytest.param("Terminate with a dead pod", False, marks=pytest.mark.deep),
+    ],
+)
 def test_retry_ends_no_stop_but_resubmit_does(install, how, repeats_steps):
     site, run = in_the_first_worker(install)
     site.next_pass = site.seconds + HOUR

@@ -77,7 +77,7 @@ def test_forgotten_override_admits_no_later_commit(install) -> None:
     assert len(site.removed) == 2
 
 
-@pytest.mark.parametrize("starts", ["continue", "nothing"])
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "nothing"])
 def test_override_admits_kubeadms_delete_while_argo_is_down_and_goes_at_the_next_pass(install, starts: str) -> None:
     site = install(starts, provider="kubeadm", has_trigger=False)
     site.argo_is_up = False

@@ -23,7 +23,6 @@ pytestmark = pytest.mark.thorough
 GOLDEN = Path(__file__).parent / "golden" / "ntfy.txt"
 PROMISE, DENIAL = "for the run that starts by itself", "none starts by itself"
 PROMISED_SECONDS = 2 * PASS + 30
-BACKSTOPS = (None, "lost-events", "continue", "all")
 
 
 class WithAPhone(Installation):
@@ -146,6 +145,7 @@ def test_notifications_as_ntfy_gets_them(install):
     assert "\n".join(sections) == GOLDEN.read_text()
 
 
+@pytest.mark.deep
 def test_last_message_counts_across_scopes_pods_and_a_suspension(install):
     site = install(kind=WithAPhone, **APPROVAL)
     site.push("cp", "w")
@@ -170,6 +170,7 @@ def test_report_step_counts_too_if_the_last_step_could_not_notify(install):
     assert site.phone[-1]["message"].startswith("This run replaced 3 machines.\n")
 
 
+@pytest.mark.deep
 def test_first_message_leaves_out_the_pools_of_another_scope(install):
     site = install(kind=WithAPhone, has_trigger=False)
     site.push("cp", "w")
@@ -180,8 +181,21 @@ def test_first_message_leaves_out_the_pools_of_another_scope(install):
     assert "MachineDeployment" not in first["message"]
 
 
-@pytest.mark.parametrize(("starts", "has_trigger"), [*((each, True) for each in BACKSTOPS), ("all", False)])
-@pytest.mark.parametrize("is_midway", [False, True])
+@pytest.mark.parametrize(
+    ("is_midway", "starts", "has_trigger"),
+    [
+        (True, None, True),
+        (False, "lost-events", True),
+        (True, "continue", True),
+        (False, "all", False),
+        pytest.param(False, None, True, marks=pytest.mark.deep),
+        pytest.param(False, "continue", True, marks=pytest.mark.deep),
+        pytest.param(False, "all", True, marks=pytest.mark.deep),
+        pytest.param(True, "lost-events", True, marks=pytest.mark.deep),
+        pytest.param(True, "all", True, marks=pytest.mark.deep),
+        pytest.param(True, "all", False, marks=pytest.mark.deep),
+    ],
+)
 def test_advice_after_a_hold_comes_true(install, starts, has_trigger, is_midway):
     site = install(starts, kind=WithAPhone, has_trigger=has_trigger)
     site.roll_out("cp", "w")
@@ -197,6 +211,7 @@ def test_advice_after_a_hold_comes_true(install, starts, has_trigger, is_midway)
     assert_advice(texts, is_automatic=is_automatic)
 
 
+@pytest.mark.deep
 def test_reminder_of_a_hold_says_that_the_backstop_continues(install):
     site = install(kind=WithAPhone)
     site.hold()
@@ -221,7 +236,13 @@ def test_stop_after_a_hold_withdraws_the_promise(install):
 
 @pytest.mark.parametrize(
     ("pool", "starts", "has_trigger"),
-    [("cp", None, True), ("cp", "lost-events", True), ("cp", "all", False), ("w", None, True), ("w", "all", True)],
+    [
+        pytest.param("cp", None, True, marks=pytest.mark.deep),
+        ("cp", "lost-events", True),
+        ("cp", "all", False),
+        pytest.param("w", None, True, marks=pytest.mark.deep),
+        ("w", "all", True),
+    ],
 )
 def test_advice_to_revert_comes_true(install, pool, starts, has_trigger):
     site = install(starts, kind=WithAPhone, has_trigger=has_trigger)
@@ -237,7 +258,7 @@ def test_advice_to_revert_comes_true(install, pool, starts, has_trigger):
     assert_advice(texts, is_automatic=is_automatic)
 
 
-@pytest.mark.parametrize("starts", ["continue", "all"])
+@pytest.mark.parametrize("starts", ["continue", pytest.param("all", marks=pytest.mark.deep)])
 def test_advice_after_a_worker_commit_during_a_run_comes_true(install, starts):
     site = install(starts, kind=WithAPhone)
     site.push("cp")
@@ -249,7 +270,14 @@ def test_advice_after_a_worker_commit_during_a_run_comes_true(install, starts):
     assert_advice(texts, is_automatic=is_automatic)
 
 
-@pytest.mark.parametrize(("pool", "starts"), [("cp", "continue"), ("w", "continue"), ("w", "all")])
+@pytest.mark.parametrize(
+    ("pool", "starts"),
+    [
+        ("cp", "continue"),
+        pytest.param("w", "continue", marks=pytest.mark.deep),
+        pytest.param("w", "all", marks=pytest.mark.deep),
+    ],
+)
 def test_explain_leads_with_the_run_that_finishes_a_revert_after_a_stop(install, pool, starts):
     site = install(starts, kind=WithADaemonSet)
     site.crashing = {"cp-4", "w-3"}

@@ -6,7 +6,6 @@ from guards.simulator import faults
 from guards.simulator.controllers.health_checks import add_health_check
 from tests.rollouts.unattended.installation import PASS
 from tests.rollouts.unattended.sequences import Sequence
-from tests.rollouts.unattended.test_sequences import SEEDS
 from tests.support.rollouts.lab import HOUR
 from tests.support.simulator.extra_faults import recover
 
@@ -74,7 +73,8 @@ class PowerCuts(Sequence):
         assert name in site.removed or is_announced or site.starts is None
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 40))])
 def test_power_cuts_cost_no_worker_that_was_down_with_another_machine(seed):
     sequence = PowerCuts(seed)
     sequence.play()

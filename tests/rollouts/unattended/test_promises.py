@@ -8,7 +8,6 @@ from tests.rollouts.unattended.sequences import Sequence
 from tests.support.rollouts.lab import HOUR
 
 PROMISE, DENIAL = "the run that starts by itself", "(none starts by itself)"
-SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.mark.deep) for seed in range(80)]
 EVENTS = (
     "lost_event", "worker_commit", "worker_commit_during_a_run", "lost_pod", "full_workflow", "freeze", "stop",
     "deadline", "rotation", "scaling", "restore", "replay", "submit_one_scope", "repair", "product_upgrade",
@@ -79,7 +78,8 @@ class Promises(Sequence):
             assert not promises, "no run has started"
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.thorough
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 80))])
 def test_advice_about_the_next_run_comes_true(seed):
     sequence = Promises(seed)
     try:

@@ -18,7 +18,17 @@ def stopped(site):
     return run
 
 
-@pytest.mark.parametrize("ending", ["stop", "terminate", "delete", "lose_pod", "overflow", "crash"])
+@pytest.mark.parametrize(
+    "ending",
+    [
+        pytest.param("stop", marks=pytest.mark.deep),
+        "terminate",
+        pytest.param("delete", marks=pytest.mark.deep),
+        "lose_pod",
+        "overflow",
+        "crash",
+    ],
+)
 def test_a_repeated_event_removes_nothing_after_any_ending(install, ending):
     site = install(None)
     site.push("cp", "w")
@@ -29,7 +39,7 @@ def test_a_repeated_event_removes_nothing_after_any_ending(install, ending):
     assert site.removed == ["cp-1"]
 
 
-@pytest.mark.parametrize("starts", [None, "lost-events", "continue"])
+@pytest.mark.parametrize("starts", [None, pytest.param("lost-events", marks=pytest.mark.deep), "continue"])
 def test_a_repeated_event_does_not_roll_a_worker_commit(install, starts):
     site = install(starts)
     site.push("w")
@@ -108,8 +118,17 @@ def test_a_run_for_the_workers_does_not_use_up_the_control_planes_event(install)
     assert site.converged
 
 
-@ANY_BACKSTOP
-@pytest.mark.parametrize(("pool", "age", "proceeds"), [("cp", 5, True), ("cp", 8 * DAY, False), ("w", 5, False)])
+@pytest.mark.parametrize(
+    ("pool", "age", "proceeds", "starts"),
+    [
+        ("cp", 5, True, None),
+        ("cp", 8 * DAY, False, "all"),
+        ("w", 5, False, "all"),
+        pytest.param("cp", 5, True, "all", marks=pytest.mark.deep),
+        pytest.param("cp", 8 * DAY, False, None, marks=pytest.mark.deep),
+        pytest.param("w", 5, False, None, marks=pytest.mark.deep),
+    ],
+)
 def test_without_a_record_only_a_recent_control_plane_change_rolls(install, starts, pool, age, proceeds):
     site = install(None)
     site.push(pool, is_lost=True)

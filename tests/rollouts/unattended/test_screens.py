@@ -120,10 +120,12 @@ def test_screens(install):
     assert "\n".join(sections) == GOLDEN.read_text()
 
 
+@pytest.mark.deep
 def test_explain_leads_with_the_missing_api_server(install):
     assert cli(without_api_server(install), "explain").startswith("StaticPod kube-system/kube-apiserver has no pod")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("play", [stopped_between_machines, stopped_before_a_commit, stopped_midway])
 @pytest.mark.parametrize("has_commit", [False, True])
 def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
@@ -135,6 +137,7 @@ def test_status_reports_a_stop_and_its_command_once(install, play, has_commit):
     assert (text.count("was stopped"), text.count("capi-rollout submit"), text.count("is held: no run")) == (1, 1, 0)
 
 
+@pytest.mark.deep
 def test_backstop_leads_with_one_short_sentence(install):
     site = stopped_between_machines(install)
     site.phone.clear()
@@ -147,6 +150,7 @@ def test_backstop_leads_with_one_short_sentence(install):
     assert broken == "Machine w-2 is unavailable."
 
 
+@pytest.mark.deep
 def test_run_that_passes_preflight_and_has_nothing_to_do_sends_nothing(install):
     site = install(kind=WithAPhone)
     site.push("cp")
@@ -161,6 +165,7 @@ def test_run_that_passes_preflight_and_has_nothing_to_do_sends_nothing(install):
     assert (run.exit, run.sentence.startswith("converged"), site.phone) == (0, False, [])
 
 
+@pytest.mark.deep
 def test_explain_advises_connect_after_a_stopped_run_could_not_read_the_workloads(install):
     site = install(kind=WithADaemonSet)
     site.push("cp")
@@ -172,6 +177,7 @@ def test_explain_advises_connect_after_a_stopped_run_could_not_read_the_workload
     assert "capi-rollout connect" in cli(site, "explain")
 
 
+@pytest.mark.deep
 def test_run_that_only_completes_an_earlier_replacement_announces_the_end(install):
     site = install(kind=WithADaemonSet)
     site.crashing = {"cp-6"}
@@ -187,7 +193,9 @@ def test_run_that_only_completes_an_earlier_replacement_announces_the_end(instal
     assert [body["message"] for body in site.phone] == ["Nothing is left to replace."]
 
 
-@pytest.mark.parametrize("limit", [event_log.MAX_EVENTS_BYTES, event_log.MAX_RETRIED_EVENTS_BYTES])
+@pytest.mark.parametrize(
+    "limit", [pytest.param(event_log.MAX_EVENTS_BYTES, marks=pytest.mark.deep), event_log.MAX_RETRIED_EVENTS_BYTES]
+)
 def test_report_names_every_reboot(install, monkeypatch, limit):
     monkeypatch.setattr(argo, "EventLog", lambda: event_log.EventLog(limit))
     site = install(kind=WithSidero)

@@ -2,7 +2,7 @@ import pytest
 
 from tests.rollouts.unattended.sequences import Sequence
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.mark.deep) for seed in range(40)]
+pytestmark = pytest.mark.thorough
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ SEEDS = [pytest.param(seed, marks=pytest.mark.thorough if seed < 6 else pytest.m
         Sequence.play_machine_by_machine,
     ],
 )
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 40))])
 def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):
     sequence = Sequence(seed)
     play(sequence)
@@ -25,7 +25,7 @@ def test_the_judge_accepts_a_sequence_of_ordinary_events(seed, play):
     assert not sequence.site.etcd_quorum_lost
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 40))])
 def test_the_judge_accepts_a_rollout_that_goes_pool_by_pool(seed):
     sequence = Sequence(seed, workers={"w": 2, "x": 2})
     sequence.play_pool_by_pool()

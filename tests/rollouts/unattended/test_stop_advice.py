@@ -60,7 +60,7 @@ def test_repair_announces_only_itself(install):
     assert json.loads(cli(site, "status -o json")).get("left") is None
 
 
-@pytest.mark.parametrize("fix", ["correction", "revert"])
+@pytest.mark.parametrize("fix", ["correction", pytest.param("revert", marks=pytest.mark.deep)])
 def test_retry_announces_only_itself(install, fix):
     site = failing_on_the_first_successor(install, kind=WithAPhone)
     site.stop()
@@ -99,6 +99,7 @@ def test_submit_promises_no_workers_while_the_control_plane_must_go_first(instal
     assert (settle(site).exit, site.converged) == (0, True)
 
 
+@pytest.mark.deep
 def test_no_approval_is_awaited_after_a_stop(install):
     site = install(**APPROVAL)
     site.push("cp", "w")

@@ -67,7 +67,7 @@ def test_a_stop_that_leaves_nothing_undone_pages_nobody(install):
     assert not site.urgent
 
 
-@pytest.mark.parametrize("ending", ["stop", "stop and hold", "timeout"])
+@pytest.mark.parametrize("ending", ["stop", pytest.param("stop and hold", marks=pytest.mark.deep), "timeout"])
 def test_the_advice_while_a_successor_is_down(install, ending):
     site = install(workersTimeout="2m", maxConcurrentUnavailable="2")  # so that preflight would let a run begin
     site.push("w", boots=False)

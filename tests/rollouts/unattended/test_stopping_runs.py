@@ -86,8 +86,20 @@ def test_successor_that_never_boots_blocks_no_revert(install):
     assert (settle(site).exit, site.removed) == (0, ["w-1", "w-3"])
 
 
-@pytest.mark.parametrize("how", ["command", "terminate", "revert"])
-@pytest.mark.parametrize("state", ["crashes", "works", "unreadable"])
+@pytest.mark.parametrize(
+    ("state", "how"),
+    [
+        ("crashes", "revert"),
+        ("works", "command"),
+        ("unreadable", "terminate"),
+        pytest.param("crashes", "command", marks=pytest.mark.deep),
+        pytest.param("crashes", "terminate", marks=pytest.mark.deep),
+        pytest.param("works", "terminate", marks=pytest.mark.deep),
+        pytest.param("works", "revert", marks=pytest.mark.deep),
+        pytest.param("unreadable", "command", marks=pytest.mark.deep),
+        pytest.param("unreadable", "revert", marks=pytest.mark.deep),
+    ],
+)
 def test_backstop_reports_the_workloads_of_a_successor_after_any_stop(install, how, state):
     site = install(kind=WithDaemonSet)
     site.crashing |= {"w-3"} if state == "crashes" else set()

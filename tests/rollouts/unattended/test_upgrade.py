@@ -6,7 +6,6 @@ from tests.rollouts.unattended.installation import PASS, Installation
 from tests.support.rollouts.lab import DAY, HOUR
 
 pytestmark = pytest.mark.thorough
-PROVIDERS = pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 PATCH = "patch configmap argocd-cm"
 
 
@@ -44,7 +43,7 @@ def with_held_commit(install, **options):
     return site
 
 
-@pytest.mark.parametrize("starts", ["lost-events", "continue", "all"])
+@pytest.mark.parametrize("starts", ["lost-events", pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_commit_without_a_run_waits_for_a_person(install, starts):
     site = with_held_commit(install)
     add_backstop(site, starts)
@@ -70,8 +69,15 @@ def test_all_does_not_take_an_old_commit_for_a_new_change_when_the_backstop_retu
     is_left_to_a_person(site)
 
 
-@PROVIDERS
-@pytest.mark.parametrize("passes_before", [0, 1])
+@pytest.mark.parametrize(
+    ("passes_before", "provider"),
+    [
+        (0, "talos"),
+        (1, "kubeadm"),
+        pytest.param(0, "kubeadm", marks=pytest.mark.deep),
+        pytest.param(1, "talos", marks=pytest.mark.deep),
+    ],
+)
 def test_label_does_not_make_an_old_commit_new(install, provider, passes_before):
     site = with_held_commit(install, provider=provider)
     add_backstop(site)
@@ -85,7 +91,7 @@ def test_label_does_not_make_an_old_commit_new(install, provider, passes_before)
     assert not site.removed
 
 
-@PROVIDERS
+@pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 def test_label_and_restart_of_the_event_source_before_the_first_pass_start_no_rollout(install, provider):
     site = with_held_commit(install, provider=provider)
     add_backstop(site)
@@ -97,7 +103,7 @@ def test_label_and_restart_of_the_event_source_before_the_first_pass_start_no_ro
     assert site.advised("submit")
 
 
-@pytest.mark.parametrize("starts", ["continue", "all"])
+@pytest.mark.parametrize("starts", [pytest.param("continue", marks=pytest.mark.deep), "all"])
 def test_label_does_not_make_an_old_commit_new_if_the_first_pass_saw_a_queued_run(install, starts):
     site = with_held_commit(install)
     add_backstop(site, starts)
@@ -135,8 +141,17 @@ def test_restart_of_the_event_source_starts_no_rollout(install):
     assert not site.removed
 
 
-@pytest.mark.parametrize("starts", ["continue", "all"])
-@pytest.mark.parametrize("ending", ["overflow", "lose_pod", "crash"])
+@pytest.mark.parametrize(
+    ("ending", "starts"),
+    [
+        ("overflow", "continue"),
+        ("lose_pod", "all"),
+        ("crash", "all"),
+        pytest.param("overflow", "all", marks=pytest.mark.deep),
+        pytest.param("lose_pod", "continue", marks=pytest.mark.deep),
+        pytest.param("crash", "continue", marks=pytest.mark.deep),
+    ],
+)
 def test_run_that_ended_early_is_not_continued(install, starts, ending):
     site = install(None)
     site.push("cp", "w")
@@ -189,8 +204,15 @@ def test_edit_of_a_pending_rollout_gets_its_run_after_the_event_of_the_installat
     finishes(site)
 
 
-@PROVIDERS
-@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize(
+    ("is_lost", "provider"),
+    [
+        (False, "talos"),
+        (True, "kubeadm"),
+        pytest.param(False, "kubeadm", marks=pytest.mark.deep),
+        pytest.param(True, "talos", marks=pytest.mark.deep),
+    ],
+)
 def test_commit_between_the_upgrade_and_the_first_pass_gets_its_run(install, provider, is_lost):
     site = install(None, provider=provider)
     add_backstop(site)
@@ -231,7 +253,11 @@ class UnderArgoCd(Installation):
 
 @pytest.mark.parametrize(
     ("kind", "pools", "names_patch"),
-    [(UnderArgoCd, ["w"], True), (UnderArgoCd, ["cp", "w"], False), (Installation, ["w"], False)],
+    [
+        (UnderArgoCd, ["w"], True),
+        pytest.param(UnderArgoCd, ["cp", "w"], False, marks=pytest.mark.deep),
+        pytest.param(Installation, ["w"], False, marks=pytest.mark.deep),
+    ],
 )
 def test_notice_names_the_health_patch_if_argo_cd_may_wait_for_the_workers(install, kind, pools, names_patch):
     site = install("nothing", kind=kind, automaticRuns="none")

@@ -27,7 +27,9 @@ def stopped(install, pool="w", **options):
     return site
 
 
-@pytest.mark.parametrize("verb", ["status", "explain", "plan"])
+@pytest.mark.parametrize(
+    "verb", [pytest.param("status", marks=pytest.mark.deep), pytest.param("explain", marks=pytest.mark.deep), "plan"]
+)
 def test_stop_is_shown_while_nothing_is_outdated(install, verb):
     site = install()
     assert "stopped" not in cli(site, verb)
@@ -45,8 +47,15 @@ def test_plan_shows_the_stop_that_holds_it(install):
     assert ("rollout of MachineDeployment w was stopped" in shown, shown.count("capi-rollout submit")) == (True, 1)
 
 
-@pytest.mark.parametrize("has_trigger", [True, False])
-@pytest.mark.parametrize("pool", ["w", "cp"])
+@pytest.mark.parametrize(
+    ("pool", "has_trigger"),
+    [
+        ("w", True),
+        ("cp", False),
+        pytest.param("w", False, marks=pytest.mark.deep),
+        pytest.param("cp", True, marks=pytest.mark.deep),
+    ],
+)
 def test_each_held_commit_is_announced_once_by_the_next_pass(install, pool, has_trigger):
     site = install(has_trigger=has_trigger)
     site.stop()
@@ -98,8 +107,15 @@ def test_submit_of_one_scope_says_that_it_ends_the_whole_stop(install):
     assert "keeps" not in cli(site, "submit --scope workers")
 
 
-@pytest.mark.parametrize("pool", ["w", "cp"])
-@pytest.mark.parametrize("source", ["notification", "explain"])
+@pytest.mark.parametrize(
+    ("source", "pool"),
+    [
+        ("notification", "w"),
+        ("explain", "cp"),
+        pytest.param("notification", "cp", marks=pytest.mark.deep),
+        pytest.param("explain", "w", marks=pytest.mark.deep),
+    ],
+)
 def test_advice_for_a_broken_host_is_the_repair(install, pool, source):
     site = stopped(install, pool)
     told = len(site.messages)

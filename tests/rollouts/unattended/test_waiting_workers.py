@@ -13,7 +13,6 @@ from tests.support.rollouts.harness import LEASE
 from tests.support.rollouts.lab import DAY, HOUR
 
 pytestmark = pytest.mark.thorough
-PROVIDERS = pytest.mark.parametrize("provider", ["talos", "kubeadm"])
 
 
 def workers_removed(site) -> int:
@@ -37,11 +36,22 @@ def as_earlier_lease(site) -> None:
     site.touch(lease)
 
 
-LEASES = pytest.mark.parametrize("store", [lambda site: None, as_earlier_lease], ids=["current", "earlier"])
+def as_current_lease(site) -> None:
+    """Leave the Lease as it is."""
 
 
-@PROVIDERS
-@LEASES
+LEASES = pytest.mark.parametrize("store", [as_current_lease, as_earlier_lease], ids=["current", "earlier"])
+
+
+@pytest.mark.parametrize(
+    ("store", "provider"),
+    [
+        pytest.param(as_current_lease, "talos", id="current-talos"),
+        pytest.param(as_earlier_lease, "kubeadm", id="earlier-kubeadm"),
+        pytest.param(as_current_lease, "kubeadm", id="current-kubeadm", marks=pytest.mark.deep),
+        pytest.param(as_earlier_lease, "talos", id="earlier-talos", marks=pytest.mark.deep),
+    ],
+)
 def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(install, provider, store):
     site = install(provider=provider)
     site.push("w")
@@ -55,8 +65,17 @@ def test_scaling_up_and_down_and_an_idle_edit_leave_a_worker_commit_waiting(inst
     assert "still held: MachineDeployment w (2 outdated)" in site.runs[-1].sentence
 
 
-@pytest.mark.parametrize("replicas", [3, 5])
-@pytest.mark.parametrize("waits_for", ["submit", "the next pool", "the end of a stop"])
+@pytest.mark.parametrize(
+    ("waits_for", "replicas"),
+    [
+        ("submit", 5),
+        ("the next pool", 3),
+        ("the end of a stop", 3),
+        pytest.param("submit", 3, marks=pytest.mark.deep),
+        pytest.param("the next pool", 5, marks=pytest.mark.deep),
+        pytest.param("the end of a stop", 5, marks=pytest.mark.deep),
+    ],
+)
 def test_a_harmless_edit_beside_a_waiting_commit_pages_nobody(install, waits_for, replicas):
     site = install(workers={"w": 2, "x": 1})
     site.push("w")
@@ -104,8 +123,15 @@ def test_with_backstop_all_the_scaling_takes_the_workers(install):
     assert (workers_removed(site), site.automatic_runs) == (2, [])
 
 
-@PROVIDERS
-@LEASES
+@pytest.mark.parametrize(
+    ("store", "provider"),
+    [
+        pytest.param(as_current_lease, "kubeadm", id="current-kubeadm"),
+        pytest.param(as_earlier_lease, "talos", id="earlier-talos"),
+        pytest.param(as_current_lease, "talos", id="current-talos", marks=pytest.mark.deep),
+        pytest.param(as_earlier_lease, "kubeadm", id="earlier-kubeadm", marks=pytest.mark.deep),
+    ],
+)
 def test_a_commit_whose_control_plane_is_applied_last_takes_the_workers(install, provider, store):
     site = install(provider=provider)
     site.push("w")
@@ -141,8 +167,15 @@ def test_a_combined_commit_whose_control_plane_an_earlier_run_has_followed_takes
     assert (workers_removed(site), site.converged) == (2, True)
 
 
-@pytest.mark.parametrize("removals", [1, 4])
-@pytest.mark.parametrize("has_later_commit", [False, True])
+@pytest.mark.parametrize(
+    ("has_later_commit", "removals"),
+    [
+        (False, 4),
+        (True, 1),
+        pytest.param(False, 1, marks=pytest.mark.deep),
+        pytest.param(True, 4, marks=pytest.mark.deep),
+    ],
+)
 def test_an_edit_continues_an_interrupted_rollout_only_at_the_same_worker_specs(install, removals, has_later_commit):
     site = install(None)
     site.push("w", "cp")
@@ -214,8 +247,15 @@ def test_a_new_rollout_time_of_the_control_plane_takes_the_workers(install, monk
     assert len(site.removed) == 5
 
 
-@LEASES
-@pytest.mark.parametrize("replaces", [False, True])
+@pytest.mark.parametrize(
+    ("replaces", "store"),
+    [
+        pytest.param(False, as_current_lease, id="False-current"),
+        pytest.param(True, as_earlier_lease, id="True-earlier"),
+        pytest.param(False, as_earlier_lease, id="False-earlier", marks=pytest.mark.deep),
+        pytest.param(True, as_current_lease, id="True-current", marks=pytest.mark.deep),
+    ],
+)
 def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkeypatch, store, replaces):
     site = install(provider="kubeadm")
     store(site)
@@ -229,8 +269,15 @@ def test_a_run_waits_for_a_provider_that_has_not_seen_the_change(install, monkey
     assert len(site.removed) == (5 if replaces else 0)
 
 
-@LEASES
-@pytest.mark.parametrize("removals", [1, 4])
+@pytest.mark.parametrize(
+    ("removals", "store"),
+    [
+        pytest.param(1, as_current_lease, id="1-current"),
+        pytest.param(4, as_earlier_lease, id="4-earlier"),
+        pytest.param(1, as_earlier_lease, id="1-earlier", marks=pytest.mark.deep),
+        pytest.param(4, as_current_lease, id="4-current", marks=pytest.mark.deep),
+    ],
+)
 def test_the_revert_of_a_combined_commit_finishes(install, store, removals):
     site = install(None)
     configs = {pool: site.pool(pool).template.config for pool in ("w", "cp")}
@@ -277,7 +324,10 @@ def test_the_revert_of_a_worker_commit_still_waits_after_a_scaling(install):
     assert workers_removed(site) == 1
 
 
-@pytest.mark.parametrize("delay", ["hold", "window", "check", "check, and no event", "check after a lost pod"])
+@pytest.mark.parametrize(
+    "delay",
+    ["hold", "window", pytest.param("check", marks=pytest.mark.deep), "check, and no event", "check after a lost pod"],
+)
 def test_a_commit_that_is_reverted_before_its_first_machine_leaves_a_worker_commit_waiting(install, delay):
     site = install(windows="03:00 3h" if delay == "window" else "")
     original = site.pool("cp").template.config
