@@ -114,8 +114,28 @@ DOUBTS = {
 }
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("doubt", DOUBTS)
+@pytest.mark.parametrize(
+    ("doubt", "pool"),
+    [
+        ("peer-not-ready", "cp"),
+        ("peer-not-ready", "w"),
+        ("peer-without-conditions", "cp"),
+        ("peer-stale", "w"),
+        ("no-connection-probe", "cp"),
+        ("cluster-paused", "w"),
+        ("pool-paused", "cp"),
+        ("pool-paused", "w"),
+        ("peer-paused", "w"),
+        *(
+            pytest.param(doubt, "w", marks=pytest.mark.deep)
+            for doubt in ("peer-without-conditions", "no-connection-probe")
+        ),
+        *(
+            pytest.param(doubt, "cp", marks=pytest.mark.deep)
+            for doubt in ("peer-stale", "cluster-paused", "peer-paused")
+        ),
+    ],
+)
 def test_no_permit_is_granted_while_health_is_uncertain_or_something_is_paused(doubt, pool):
     cluster = Cluster(pool)
     cluster.schedule_when(

@@ -114,6 +114,7 @@ def test_date_that_appears_while_the_run_is_suspended_pages():
     assert len(lab.pages) == 1
 
 
+@pytest.mark.deep
 def test_page_is_repeated_with_each_reminder(monkeypatch):
     monkeypatch.setattr("guards.core.notifications.active_run.REMINDER_INTERVAL", timedelta(seconds=200))
     lab = Expiring(SOON, "cp")

@@ -47,7 +47,7 @@ def test_expired_permit_does_not_tie_its_pool_to_a_spec(cluster: Cluster) -> Non
     assert (len(cluster.records_of_kind("MachineSet")), cluster.removed) == (3, [])
 
 
-@pytest.mark.parametrize("interval", ["7s", "30s", "50s", "10m"])
+@pytest.mark.parametrize("interval", ["7s", pytest.param("30s", marks=pytest.mark.deep), "50s", "10m"])
 def test_live_run_keeps_its_permit_valid_for_any_poll_interval(cluster: Cluster, interval: str) -> None:
     left = []
     for seconds in range(5, 300, 5):

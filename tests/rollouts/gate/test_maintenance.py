@@ -42,7 +42,13 @@ def test_host_that_is_switched_off_while_a_run_waits_is_not_repaired(provider, p
 
 
 @pytest.mark.parametrize(
-    ("pool", "name", "is_down"), [("cp", "cp-3", False), ("cp", "cp-1", True), ("w", "w-2", False), ("w", "w-2", True)]
+    ("pool", "name", "is_down"),
+    [
+        ("cp", "cp-3", False),
+        ("w", "w-2", True),
+        pytest.param("cp", "cp-1", True, marks=pytest.mark.deep),
+        pytest.param("w", "w-2", False, marks=pytest.mark.deep),
+    ],
 )
 def test_run_waits_beyond_its_timeout_and_continues_after_the_maintenance(pool, name, is_down):
     lab = Lab(pool, workers={"w": 2})
@@ -157,7 +163,6 @@ def test_marked_successor_is_not_retried():
     assert world.permitted == ["a-1"]
 
 
-@pytest.mark.deep
 def test_waiting_run_gives_up_its_slot_in_the_fleet_and_continues_later():
     lab = Lab("w", workers={"w": 1})
     mark(lab, "w-1")

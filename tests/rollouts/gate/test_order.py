@@ -69,8 +69,15 @@ def test_run_refused_for_version_skew_does_not_block_the_next_run_once_the_skew_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("killed", [False, True])
-@pytest.mark.parametrize("during", ["cp-1", "w-1"])
+@pytest.mark.parametrize(
+    ("during", "killed"),
+    [
+        ("cp-1", False),
+        ("w-1", True),
+        pytest.param("cp-1", True, marks=pytest.mark.deep),
+        pytest.param("w-1", False, marks=pytest.mark.deep),
+    ],
+)
 def test_worker_template_change_during_a_run_needs_a_new_run_to_finish_the_rollout(during, killed):
     cluster = Cluster("cp", "w")
 
@@ -103,8 +110,15 @@ def test_workers_run_is_refused_while_the_control_plane_is_outdated():
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("change", [{"config": "2"}, {"version": NEW}], ids=["config", "version"])
-@pytest.mark.parametrize("during", ["w-1", "w-3"])
+@pytest.mark.parametrize(
+    ("during", "change"),
+    [
+        pytest.param("w-1", {"config": "2"}, id="w-1-config"),
+        pytest.param("w-3", {"config": "2"}, id="w-3-config"),
+        pytest.param("w-3", {"version": NEW}, id="w-3-version"),
+        pytest.param("w-1", {"version": NEW}, id="w-1-version", marks=pytest.mark.deep),
+    ],
+)
 def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_control_plane(change, during):
     """After a control-plane version change, no replacement worker can be created until the next run has upgraded the
     control plane.
@@ -119,8 +133,17 @@ def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("change", [{"config": "9"}, {"version": NEW}], ids=["config", "version"])
-@pytest.mark.parametrize("during", ["cp-2", "w-1", "w-3"])
+@pytest.mark.parametrize(
+    ("during", "change"),
+    [
+        pytest.param("cp-2", {"config": "9"}, id="cp-2-config"),
+        pytest.param("w-1", {"version": NEW}, id="w-1-version"),
+        pytest.param("w-3", {"config": "9"}, id="w-3-config"),
+        pytest.param("cp-2", {"version": NEW}, id="cp-2-version", marks=pytest.mark.deep),
+        pytest.param("w-1", {"config": "9"}, id="w-1-config", marks=pytest.mark.deep),
+        pytest.param("w-3", {"version": NEW}, id="w-3-version", marks=pytest.mark.deep),
+    ],
+)
 def test_run_with_scope_all_succeeds_if_another_control_plane_commit_arrives_during_the_rollout(during, change):
     cluster = Cluster("cp", "w")
     cluster.on_removal(during, cluster.change_pool_spec, "cp", **change)

@@ -13,7 +13,7 @@ from tests.support.rollouts.harness import NEW, Cluster
 
 pytestmark = pytest.mark.thorough
 
-SEEDS = [0, *(pytest.param(n, marks=pytest.mark.thorough if n < 8 else pytest.mark.deep) for n in range(1, 200))]
+SEEDS = [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 200))]
 
 
 def random_rollout(random: Random) -> tuple[Cluster, dict[str, str]]:

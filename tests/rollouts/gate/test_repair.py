@@ -71,9 +71,20 @@ def test_run_grants_the_permits_to_scale_the_control_plane_down_from_five_to_thr
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("when", ["held", "mid-run"])
 @pytest.mark.parametrize(
-    ("pool", "before", "after"), [("w", 3, 4), ("w", 3, 6), ("w", 5, 2), ("w", 3, 0), ("cp", 3, 5), ("cp", 5, 3)]
+    ("pool", "before", "after", "when"),
+    [
+        ("w", 3, 6, "held"),
+        ("w", 5, 2, "mid-run"),
+        ("w", 3, 0, "held"),
+        ("cp", 3, 5, "held"),
+        ("cp", 5, 3, "mid-run"),
+        *(pytest.param(*sizes, "held", marks=pytest.mark.deep) for sizes in [("w", 3, 4), ("w", 5, 2), ("cp", 5, 3)]),
+        *(
+            pytest.param(*sizes, "mid-run", marks=pytest.mark.deep)
+            for sizes in [("w", 3, 4), ("w", 3, 6), ("w", 3, 0), ("cp", 3, 5)]
+        ),
+    ],
 )
 def test_run_succeeds_if_a_pool_is_scaled_before_or_during_the_rollout(pool, before, after, when):
     cluster = Cluster(pool, **({"control_planes": before} if pool == "cp" else {"workers": {"w": before}}))
@@ -191,8 +202,15 @@ def corrected(pool, fix, **broken):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("fix", ["revert", "roll-forward"])
-@pytest.mark.parametrize("stage", ["boot", "ready"])
+@pytest.mark.parametrize(
+    ("stage", "fix"),
+    [
+        ("boot", "revert"),
+        ("ready", "roll-forward"),
+        pytest.param("boot", "roll-forward", marks=pytest.mark.deep),
+        pytest.param("ready", "revert", marks=pytest.mark.deep),
+    ],
+)
 def test_revert_or_roll_forward_recovers_from_a_broken_worker_change(fix, stage):
     cluster = corrected("w", fix, **{stage: NEVER})
     cluster.run().succeeded()
@@ -239,8 +257,15 @@ def test_control_plane_machine_that_never_booted_needs_replace_even_after_the_sp
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("heals", [True, False], ids=["reboot", "delete"])
-@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize(
+    ("pool", "heals"),
+    [
+        pytest.param("cp", False, id="cp-delete"),
+        pytest.param("w", True, id="w-reboot"),
+        pytest.param("cp", True, id="cp-reboot", marks=pytest.mark.deep),
+        pytest.param("w", False, id="w-delete", marks=pytest.mark.deep),
+    ],
+)
 def test_stuck_machine_is_rebooted_or_deleted_by_remediation_in_enforce_mode(pool, heals):
     cluster = Cluster("cp", "w", remediator=True, timings=METAL)
     hang_on_first_boot(cluster, f"{pool}-4", heals=heals)
@@ -278,7 +303,7 @@ def test_after_a_fixing_commit_the_worker_that_never_became_ready_is_the_first_t
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("replicas", [1, 2, 4])
+@pytest.mark.parametrize("replicas", [1, pytest.param(2, marks=pytest.mark.deep), 4])
 def test_rollout_succeeds_if_the_fix_for_a_broken_commit_also_changes_the_replica_count(replicas):
     cluster = corrected("w", "roll-forward", ready=NEVER)
     cluster.scale("w", replicas)

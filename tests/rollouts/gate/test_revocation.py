@@ -184,7 +184,15 @@ def test_hold_annotation_stops_the_rollout_after_the_current_machine_is_replaced
     cluster.run().succeeded()
 
 
-@pytest.mark.parametrize("waiting_for", ["controller", "node", "admission-cache", "bystander"])
+@pytest.mark.parametrize(
+    "waiting_for",
+    [
+        "controller",
+        pytest.param("node", marks=pytest.mark.deep),
+        pytest.param("admission-cache", marks=pytest.mark.deep),
+        pytest.param("bystander", marks=pytest.mark.deep),
+    ],
+)
 def test_waiting_run_makes_at_most_15_api_requests_a_minute_and_4_more_to_renew_a_permit(cluster, waiting_for):
     if waiting_for in ("node", "admission-cache"):
         cluster.after(5, cluster.trigger_reconcile, "a")

@@ -55,7 +55,9 @@ def test_a_commit_stays_held_through_the_upgrade_of_the_provider_and_the_same_se
     assert_safe(cluster, CP + W)
 
 
-@pytest.mark.parametrize("seconds", [0, 3, 10, 20, 30, 45, 60])
+@pytest.mark.parametrize(
+    "seconds", [0, 20, *(pytest.param(seconds, marks=pytest.mark.deep) for seconds in (3, 10, 30, 45, 60))]
+)
 def test_the_provider_can_be_upgraded_during_a_run(seconds):
     cluster = Cluster("cp")
     cluster.after(seconds, cluster.upgrade_provider, "talos", "0.6")
@@ -106,7 +108,7 @@ def hang_leaving(cluster, name, seconds):
     cluster.schedule_when(is_marked, stall)
 
 
-@pytest.mark.parametrize("seconds", [1, 45, 200])
+@pytest.mark.parametrize("seconds", [1, pytest.param(45, marks=pytest.mark.deep), 200])
 def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hook_once(seconds):
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")
     hang_leaving(cluster, "cp-2", seconds)

@@ -194,11 +194,17 @@ def test_rollout_succeeds_if_the_response_to_the_first_permit_write_is_lost(erro
     assert interrupted("RolloutPermit", 1, error, applied=True)
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize("kind", ["RolloutPermit", pytest.param("Lease", marks=pytest.mark.deep)])
 @pytest.mark.parametrize(
-    "kind", [pytest.param("RolloutPermit", marks=pytest.mark.thorough), pytest.param("Lease", marks=pytest.mark.deep)]
+    ("error", "applied"),
+    [
+        pytest.param(Killed, False, id="Killed-before"),
+        pytest.param(Unreachable, True, id="Unreachable-after"),
+        pytest.param(Killed, True, id="Killed-after", marks=pytest.mark.deep),
+        pytest.param(Unreachable, False, id="Unreachable-before", marks=pytest.mark.deep),
+    ],
 )
-@pytest.mark.parametrize("applied", [False, True], ids=["before", "after"])
-@pytest.mark.parametrize("error", [Killed, Unreachable])
 def test_rollout_survives_a_failure_at_each_lease_or_permit_write(kind, error, applied):
     number = 1
     while interrupted(kind, number, error, applied=applied):

@@ -10,15 +10,21 @@ from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, 
 from tests.support.simulator import extra_faults
 
 pytestmark = pytest.mark.thorough
-both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
     return [(call.machine, call.values["successor"], call.values["prepared"]) for call in lab.called(AFTER)]
 
 
-@both_pools
-@pytest.mark.parametrize("state", ["broken", "degraded"])
+@pytest.mark.parametrize(
+    ("state", "pool"),
+    [
+        ("broken", "cp"),
+        ("degraded", "w"),
+        pytest.param("broken", "w", marks=pytest.mark.deep),
+        pytest.param("degraded", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_replacing_a_broken_or_degraded_machine_runs_all_hooks(pool, state):
     lab, name = Hooked(pool), f"{pool}-3"
     faults.annotate_machine(lab, name, DELETE_MACHINE)
@@ -42,8 +48,15 @@ def test_removing_a_new_machine_that_never_became_ready_runs_no_hooks(pool, stag
     assert afterwards(lab) == [(f"{pool}-1", f"{pool}-5", f"disk of {pool}-1")]
 
 
-@both_pools
-@pytest.mark.parametrize("first", ["failed", "succeeded"])
+@pytest.mark.parametrize(
+    ("first", "pool"),
+    [
+        ("failed", "cp"),
+        ("succeeded", "w"),
+        pytest.param("failed", "w", marks=pytest.mark.deep),
+        pytest.param("succeeded", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_broke(pool, first):
     lab, old, new = Hooked(pool), f"{pool}-1", f"{pool}-4"
     if first == "failed":
@@ -58,9 +71,19 @@ def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_b
     assert sorted(done) == [(old, f"disk of {old}"), (new, f"disk of {new}")]
 
 
-@both_pools
-@pytest.mark.parametrize("how", ["override", "delete"])
-@pytest.mark.parametrize("when", ["between runs", "while a run waits"])
+@pytest.mark.parametrize(
+    ("when", "how", "pool"),
+    [
+        ("between runs", "override", "cp"),
+        ("while a run waits", "override", "w"),
+        ("while a run waits", "delete", "w"),
+        pytest.param("between runs", "override", "w", marks=pytest.mark.deep),
+        pytest.param("between runs", "delete", "cp", marks=pytest.mark.deep),
+        pytest.param("between runs", "delete", "w", marks=pytest.mark.deep),
+        pytest.param("while a run waits", "override", "cp", marks=pytest.mark.deep),
+        pytest.param("while a run waits", "delete", "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_before_machine_hook(pool, how, when):
     lab, name = Hooked(pool), f"{pool}-1"
     node, address = lab.machine(name).node.name, lab.machine(name).address

@@ -12,7 +12,9 @@ class HookedWithAnOperator(Hooked, WithAnOperator):
     pass
 
 
-@pytest.mark.parametrize("seconds", [400, 3600], ids=["recent", "overdue"])
+@pytest.mark.parametrize(
+    "seconds", [pytest.param(400, id="recent"), pytest.param(3600, id="overdue", marks=pytest.mark.deep)]
+)
 def test_explain_names_the_hook_since_which_a_check_fails_and_advises_against_waiting(seconds):
     lab = HookedWithAnOperator("w", workers={"w": 1}, hooks={"": {BEFORE: ["noout"]}})
     lab.check(lambda: not lab.called(BEFORE), name="ceph")

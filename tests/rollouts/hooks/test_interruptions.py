@@ -8,9 +8,18 @@ from tests.support.rollouts.lab import CLOSED_WINDOW
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("phase", [START, BEFORE, AFTER])
-@pytest.mark.parametrize("when", ["during", "following"])
+@pytest.mark.parametrize(
+    ("when", "phase", "pool"),
+    [
+        ("following", START, "w"),
+        ("during", BEFORE, "cp"),
+        ("following", AFTER, "w"),
+        *(pytest.param("during", phase, "cp", marks=pytest.mark.deep) for phase in (START, AFTER)),
+        *(pytest.param("during", phase, "w", marks=pytest.mark.deep) for phase in (START, BEFORE, AFTER)),
+        *(pytest.param("following", phase, "cp", marks=pytest.mark.deep) for phase in (START, BEFORE, AFTER)),
+        pytest.param("following", BEFORE, "w", marks=pytest.mark.deep),
+    ],
+)
 def test_killing_the_supervising_pod_neither_skips_nor_repeats_a_hook(pool, phase, when):
     lab = Hooked(pool)
     lab.seconds_of[phase] = 30

@@ -14,7 +14,6 @@ from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
 from tests.support.simulator import permit_edits
 
 pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
-SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
 
 
 def kill_before_a_lease_write(lab, when) -> list[float]:
@@ -152,7 +151,7 @@ def test_after_machine_runs_once_while_the_admission_policy_is_unbound():
     assert len(lab.called(AFTER, "w-1")) == 1
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 60))])
 def test_each_departure_has_its_own_hooks_if_the_pod_dies_between_random_pairs_of_writes(seed):
     random = Random(seed)
     lab = in_place(random.choice((BOTH, {BEFORE: ["prepare"]}, {AFTER: ["purge"]})), seed=seed)

@@ -15,7 +15,6 @@ from tests.support.hooks.argo import AFTER, ALL, BEFORE, START, Hooked
 from tests.support.rollouts.disturbances import disturb
 
 pytestmark = pytest.mark.thorough
-SEEDS = [pytest.param(n, marks=() if n < 5 else pytest.mark.deep) for n in range(150)]
 
 
 def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
@@ -52,7 +51,7 @@ def random_rollout(random: Random) -> tuple[Hooked, dict[str, str]]:
     return lab, {"maxConcurrentUnavailable": random.choice("112"), "repairAfter": "10m"}
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 150))])
 def test_argo_ui_shows_exactly_one_succeeded_entry_for_each_replaced_machine(seed):
     lab, parameters = random_rollout(Random(seed))
     outdated = {machine.name for machine in lab.machines() if not machine.up_to_date}
@@ -62,7 +61,7 @@ def test_argo_ui_shows_exactly_one_succeeded_entry_for_each_replaced_machine(see
     assert len(run.rounds) <= len(outdated) + 2
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 150))])
 def test_no_hook_is_skipped_when_random_faults_interrupt_a_rollout_and_a_later_run_finishes_it(seed):
     random = Random(f"disturbed {seed}")
     lab, parameters = random_rollout(random)

@@ -38,8 +38,19 @@ def stored_waits(lab: Hooked) -> str:
     return "; ".join(each.text for each in state.run_state.waiting.waits)
 
 
-@pytest.mark.parametrize(("seconds", "calls"), [(480, 1), (780, 2)], ids=["8 minutes", "13 minutes"])
-@pytest.mark.parametrize("hold", ["suspend", "check", "check and a new pod", "other machine"])
+@pytest.mark.parametrize(
+    ("hold", "seconds", "calls"),
+    [
+        pytest.param("suspend", 780, 2, id="suspend-13 minutes"),
+        pytest.param("check", 780, 2, id="check-13 minutes"),
+        pytest.param("check and a new pod", 780, 2, id="check and a new pod-13 minutes"),
+        pytest.param("other machine", 780, 2, id="other machine-13 minutes"),
+        pytest.param("check", 480, 1, id="check-8 minutes"),
+        pytest.param("suspend", 480, 1, id="suspend-8 minutes", marks=pytest.mark.deep),
+        pytest.param("check and a new pod", 480, 1, id="check and a new pod-8 minutes", marks=pytest.mark.deep),
+        pytest.param("other machine", 480, 1, id="other machine-8 minutes", marks=pytest.mark.deep),
+    ],
+)
 def test_before_machine_hook_runs_again_only_after_a_hold_of_more_than_ten_minutes(hold, seconds, calls):
     lab = one_worker()
     if hold == "suspend":
@@ -150,7 +161,7 @@ def test_person_is_asked_after_two_repeats_and_the_printed_override_keeps_the_la
 
 
 @pytest.mark.parametrize(("phase", "name"), [(START, "snapshot"), (BEFORE, "prepare")])
-@pytest.mark.parametrize("delay", [0, 100], ids=["at once", "after the permit"])
+@pytest.mark.parametrize("delay", [0, pytest.param(100, marks=pytest.mark.deep)], ids=["at once", "after the permit"])
 def test_notifications_and_the_lease_name_a_hook_that_makes_a_check_fail(phase, name, delay):
     lab = one_worker(hooks={"": {phase: [name]}})
     lab.stall("w")
@@ -162,6 +173,7 @@ def test_notifications_and_the_lease_name_a_hook_that_makes_a_check_fail(phase, 
     assert all(f"began with the hooks {phase} ({name})" in text for text in (*texts, stored_waits(lab)))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("recovers", [False, True])
 def test_next_run_names_the_hook_only_if_the_check_has_failed_ever_since(recovers):
     lab = one_worker()
@@ -173,6 +185,7 @@ def test_next_run_names_the_hook_only_if_the_check_has_failed_ever_since(recover
     assert ("began with the hooks" in stored_waits(lab)) is not recovers
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("when", ["later", "after the departure"])
 def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
     lab = one_worker()
@@ -201,6 +214,7 @@ def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_
     assert "beforeMachine (prepare) ran 3 times" in lab.urgent[-1].text
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("second", "pages"), [("01:00 20m", 0), ("01:00 8m", 1)])
 def test_hook_that_would_fit_a_window_pages_only_when_it_misses_a_second_one(second, pages):
     lab = one_worker()

@@ -11,8 +11,8 @@ from tests.support.rollouts.lab import SOAK, SOAKING
 pytestmark = pytest.mark.thorough
 
 
-@pytest.mark.parametrize("budget", ["1", "2"])
-@pytest.mark.parametrize("latency", [1, 12])
+@pytest.mark.parametrize("budget", [pytest.param("1", marks=pytest.mark.deep), "2"])
+@pytest.mark.parametrize("latency", [pytest.param(1, marks=pytest.mark.deep), 12])
 def test_workflow_shows_a_step_for_every_replaced_machine_once_and_in_order(latency, budget):
     lab = Hooked("cp", "w", hooks={})
     lab.latency = latency

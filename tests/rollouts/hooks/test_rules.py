@@ -18,7 +18,6 @@ from tests.support.simulator import gaps
 from workflows.manifests.hooks.values import SAMPLE_VALUES_BY_PHASE
 
 pytestmark = pytest.mark.thorough
-both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
 def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
@@ -54,8 +53,15 @@ def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():
     assert (lab.calls[-1].values["outcome"], lab.records) == ("succeeded", [])
 
 
-@both_pools
-@pytest.mark.parametrize("phase", [START, BEFORE])
+@pytest.mark.parametrize(
+    ("phase", "pool"),
+    [
+        (START, "cp"),
+        (BEFORE, "w"),
+        pytest.param(START, "w", marks=pytest.mark.deep),
+        pytest.param(BEFORE, "cp", marks=pytest.mark.deep),
+    ],
+)
 def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
     lab = Hooked(pool)
     lab.seconds_of[phase] = 400
@@ -64,8 +70,15 @@ def test_no_permit_exists_while_a_before_hook_runs(pool, phase):
     assert lab.urgent == []
 
 
-@both_pools
-@pytest.mark.parametrize("phase", [START, BEFORE])
+@pytest.mark.parametrize(
+    ("phase", "pool"),
+    [
+        (START, "w"),
+        (BEFORE, "cp"),
+        pytest.param(START, "cp", marks=pytest.mark.deep),
+        pytest.param(BEFORE, "w", marks=pytest.mark.deep),
+    ],
+)
 def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, phase):
     lab = Hooked(pool)
     lab.fail(phase)
@@ -79,8 +92,15 @@ def test_failed_before_hook_fails_run_with_hook_name_and_grants_no_permit(pool, 
     lab.run().succeeded()
 
 
-@both_pools
-@pytest.mark.parametrize("number", [1, 3], ids=["first", "last"])
+@pytest.mark.parametrize(
+    ("number", "pool"),
+    [
+        pytest.param(1, "cp", id="first-cp"),
+        pytest.param(3, "w", id="last-w"),
+        pytest.param(1, "w", id="first-w", marks=pytest.mark.deep),
+        pytest.param(3, "cp", id="last-cp", marks=pytest.mark.deep),
+    ],
+)
 def test_next_run_repeats_failed_after_machine_hook_with_original_values(pool, number):
     lab = Hooked()
     lab.change_pool_spec(pool, version=NEW if pool == "cp" else "v1.33.0")
@@ -110,8 +130,15 @@ def test_failed_after_rollout_hook_fails_run_with_hook_name():
     lab.run().succeeded()
 
 
-@both_pools
-@pytest.mark.parametrize("slow", [{"finalize": 100}, {"ready": 100}], ids=["departure", "successor"])
+@pytest.mark.parametrize(
+    ("slow", "pool"),
+    [
+        pytest.param({"finalize": 100}, "w", id="departure-w"),
+        pytest.param({"ready": 100}, "cp", id="successor-cp"),
+        pytest.param({"finalize": 100}, "cp", id="departure-cp", marks=pytest.mark.deep),
+        pytest.param({"ready": 100}, "w", id="successor-w", marks=pytest.mark.deep),
+    ],
+)
 def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_ready(pool, slow):
     lab = Hooked(pool)
     lab.plan(f"{pool}-1" if "finalize" in slow else f"{pool}-4", **slow)
@@ -121,7 +148,7 @@ def test_after_machine_hook_waits_until_old_machine_is_gone_and_new_node_is_read
     assert seen == [(None, True)]
 
 
-@both_pools
+@pytest.mark.parametrize("pool", ["cp", pytest.param("w", marks=pytest.mark.deep)])
 def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_the_hook(pool, monkeypatch):
     lab, usual = Hooked(pool), machine_status.machine_conditions
 
@@ -135,7 +162,7 @@ def test_after_machine_hook_does_not_wait_for_a_readiness_gate_that_depends_on_t
     lab.run().succeeded()
 
 
-@both_pools
+@pytest.mark.parametrize("pool", [pytest.param("cp", marks=pytest.mark.deep), "w"])
 def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_conditions(pool):
     lab, name = Hooked(pool), f"{pool}-4"
 
@@ -161,7 +188,7 @@ def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has
     assert lab.seconds >= last.ended + wait - 1
 
 
-@pytest.mark.parametrize("budget", ["1", "2"])
+@pytest.mark.parametrize("budget", [pytest.param("1", marks=pytest.mark.deep), "2"])
 @pytest.mark.parametrize("changed", [("a", "b"), ("cp", "b")], ids="-".join)
 def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(changed, budget):
     pool = "control-plane" if "cp" in changed else "workers/a"
@@ -172,7 +199,7 @@ def test_pending_after_machine_hook_blocks_the_next_removal_in_every_pool(change
     assert all(grant.at >= call.ended for call, grant in zip(lab.called(AFTER), lab.grants[1:], strict=True))
 
 
-@both_pools
+@pytest.mark.parametrize("pool", [pytest.param("cp", marks=pytest.mark.deep), "w"])
 def test_slow_after_machine_hook_runs_once_for_each_machine(pool):
     lab = Hooked(pool, hooks={"": {BEFORE: ["prepare"], AFTER: ["purge"]}})
     lab.seconds_of[AFTER] = 60
@@ -189,7 +216,9 @@ def test_machines_are_replaced_one_at_a_time_if_a_before_machine_hook_is_configu
     assert (lab.most_records, lab.judge.peak) == (1, 1)
 
 
-@pytest.mark.parametrize("when", ["during the hook", "after the hook", "unused permit"])
+@pytest.mark.parametrize(
+    "when", ["during the hook", pytest.param("after the hook", marks=pytest.mark.deep), "unused permit"]
+)
 def test_before_machine_hook_runs_again_if_a_different_worker_becomes_the_next_to_be_removed(when):
     lab = Hooked("w")
     mark = (faults.annotate_machine, lab, "w-3", DELETE_MACHINE)
@@ -288,7 +317,7 @@ def test_after_machine_hook_is_skipped_if_an_operator_marks_the_replacement_as_f
     assert [call.machine for call in lab.called(AFTER)] == ["w-1", "w-2"]
 
 
-@pytest.mark.parametrize("phase", [BEFORE, AFTER])
+@pytest.mark.parametrize("phase", [BEFORE, pytest.param(AFTER, marks=pytest.mark.deep)])
 def test_hook_running_for_55_minutes_sends_urgent_notification(phase):
     lab = Hooked("w", workers={"w": 1})
     lab.seconds_of[phase] = 3500

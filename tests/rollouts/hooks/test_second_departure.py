@@ -16,14 +16,27 @@ from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
 from workflows.rehearse import rounds
 
 pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
-SEEDS = [pytest.param(n, marks=() if n < 4 else pytest.mark.deep) for n in range(60)]
-soaks = pytest.mark.parametrize("soak", [{}, SOAKING], ids=["no soak", "soak"])
-phases = pytest.mark.parametrize("hooks", [BOTH, {BEFORE: ["prepare"]}], ids=["both hooks", "no afterMachine"])
-second_commits = pytest.mark.parametrize("second", ["update", "removal"])
+second_commits = pytest.mark.parametrize(
+    ("second", "hooks", "soak"),
+    [
+        pytest.param("update", BOTH, SOAKING, id="update-both hooks-soak"),
+        pytest.param("removal", BOTH, {}, id="removal-both hooks-no soak"),
+        pytest.param("update", {BEFORE: ["prepare"]}, {}, id="update-no afterMachine-no soak"),
+        pytest.param("update", BOTH, {}, id="update-both hooks-no soak", marks=pytest.mark.deep),
+        pytest.param(
+            "update", {BEFORE: ["prepare"]}, SOAKING, id="update-no afterMachine-soak", marks=pytest.mark.deep
+        ),
+        pytest.param("removal", BOTH, SOAKING, id="removal-both hooks-soak", marks=pytest.mark.deep),
+        pytest.param(
+            "removal", {BEFORE: ["prepare"]}, {}, id="removal-no afterMachine-no soak", marks=pytest.mark.deep
+        ),
+        pytest.param(
+            "removal", {BEFORE: ["prepare"]}, SOAKING, id="removal-no afterMachine-soak", marks=pytest.mark.deep
+        ),
+    ],
+)
 
 
-@soaks
-@phases
 @second_commits
 def test_second_commit_during_an_update_runs_the_hooks_again(second, hooks, soak):
     lab = in_place(hooks)
@@ -35,8 +48,6 @@ def test_second_commit_during_an_update_runs_the_hooks_again(second, hooks, soak
     assert successors == (["cp-1", "cp-1" if second == "update" else "cp-4"] if AFTER in hooks else [])
 
 
-@soaks
-@phases
 @second_commits
 def test_failing_second_before_machine_hook_holds_the_second_departure_until_the_next_run(second, hooks, soak):
     lab = in_place(hooks)
@@ -50,8 +61,17 @@ def test_failing_second_before_machine_hook_holds_the_second_departure_until_the
     assert lab.kinds("cp-1") == ["update", second]
 
 
-@pytest.mark.parametrize("name", ["cp-1", "cp-3"], ids=["first machine", "last machine"])
-@pytest.mark.parametrize(("delay", "soak"), [(5, {}), (5, SOAKING), (90, SOAKING)], ids=["hook", "hook, soak", "soak"])
+@pytest.mark.parametrize(
+    ("delay", "soak", "name"),
+    [
+        pytest.param(5, {}, "cp-3", id="hook-last machine"),
+        pytest.param(90, SOAKING, "cp-1", id="soak-first machine"),
+        pytest.param(5, {}, "cp-1", id="hook-first machine", marks=pytest.mark.deep),
+        pytest.param(5, SOAKING, "cp-1", id="hook, soak-first machine", marks=pytest.mark.deep),
+        pytest.param(5, SOAKING, "cp-3", id="hook, soak-last machine", marks=pytest.mark.deep),
+        pytest.param(90, SOAKING, "cp-3", id="soak-last machine", marks=pytest.mark.deep),
+    ],
+)
 def test_deleting_an_updated_machine_runs_its_after_machine_hook_again(name, delay, soak):
     lab = in_place()
     lab.seconds_of[AFTER] = 30
@@ -96,7 +116,7 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     assert [call.machine for call in lab.called(phase) if call.name == "added"] == ["w-1", "w-2"]
 
 
-@pytest.mark.parametrize("latency", [4, 40, 120])
+@pytest.mark.parametrize("latency", [4, pytest.param(40, marks=pytest.mark.deep), 120])
 def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_another_machine(monkeypatch, latency):
     lab = Counted("w", hooks={"": BOTH})
     lab.latency = latency
@@ -124,7 +144,7 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
     assert (lab.called(BEFORE)[0].machine, lab.removed[0]) == ("w-1", "w-3")
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 60))])
 def test_each_departure_has_its_own_hooks_despite_random_commits_deletions_and_killed_pods(seed):
     random = Random(seed)
     lab = in_place(random.choice((BOTH, BOTH, BOTH, {BEFORE: ["prepare"]}, {AFTER: ["purge"]})), seed=seed)

@@ -11,7 +11,6 @@ from guards.simulator import Simulation
 from tests.rollouts.oracle.judge import unfinished
 from tests.rollouts.oracle.scenes import WORKERS, Scene, scenes
 
-FAST, DEEP = 5, 2_000
 DIES_AT_THE_END = Scene(
     WORKERS, 3, 2, stuck=1, step="boot", broken=False, named=False, allowed=1,
     troubles=((390, "loses power", 0), (129, "the server's clock goes forth", 0)),
@@ -30,10 +29,11 @@ def not_missed_yet(simulation: Simulation) -> set[str]:
 
 
 @pytest.mark.thorough
-def test_remediation_never_violates_safety_rules_in_random_scenarios(deep: bool) -> None:
+@pytest.mark.parametrize(("examples", "derandomize"), [(5, True), pytest.param(2_000, False, marks=pytest.mark.deep)])
+def test_remediation_never_violates_safety_rules_in_random_scenarios(examples: int, derandomize: bool) -> None:
     @settings(
-        max_examples=DEEP if deep else FAST,
-        derandomize=not deep,
+        max_examples=examples,
+        derandomize=derandomize,
         deadline=None,
         print_blob=True,
         suppress_health_check=[HealthCheck.too_slow],

@@ -45,21 +45,28 @@ def whole(name: str) -> tuple[frozenset[str], int, float, tuple[Piece, ...]]:
     return frozenset(act.uid for act in judge.acts), len(judge.acts), since, tuple(pieces(simulation))
 
 
-some = pytest.mark.parametrize(
+@pytest.mark.parametrize(
     "name",
-    [pytest.param(name, marks=() if name in ("worker", "a dead voter") else pytest.mark.deep) for name in SCENES],
+    [
+        "worker",
+        "a dead voter",
+        *(
+            pytest.param(name, marks=pytest.mark.deep)
+            for name in ("control plane", "a neighbour is silent", "a learner", "no address")
+        ),
+    ],
 )
-
-
-@some
 def test_with_complete_api_data_only_the_scenarios_that_allow_remediation_are_remediated(name: str) -> None:
     assert (whole(name)[1] > 0) == (name in ACTS)
 
 
-@some
-def test_hiding_any_field_or_object_from_api_responses_never_causes_more_remediation(name: str, deep: bool) -> None:
+@pytest.mark.parametrize(
+    ("name", "count"),
+    [("worker", 1), ("a dead voter", 1), *(pytest.param(name, 300, marks=pytest.mark.deep) for name in SCENES)],
+)
+def test_hiding_any_field_or_object_from_api_responses_never_causes_more_remediation(name: str, count: int) -> None:
     touched, acts, since, all_pieces = whole(name)
-    for piece in Random(SEED).sample(all_pieces, 300 if deep else 1):
+    for piece in Random(SEED).sample(all_pieces, count):
         judge, run = SCENES[name].play(piece, since)
         what = f"without {piece} from second {since} on: {judge.acts} {judge.offences} {run.sentence}"
         assert run.exit != Exit.BUG, what

@@ -1,6 +1,6 @@
 """Tests in which the run's process freezes between a poll and a remediation action while the cluster changes."""
 
-from collections.abc import Iterator
+from collections.abc import Callable
 
 import pytest
 
@@ -9,17 +9,25 @@ from tests.rollouts.oracle.processes import Stage, play
 from tests.rollouts.oracle.scenes import IMPATIENT, Scene, undisturbed
 from tests.rollouts.oracle.test_less_evidence import ACTS
 
-acting = pytest.mark.parametrize("name", ["worker", pytest.param("control plane", marks=pytest.mark.deep)])
 ROUND = 30
 """The number of requests that lead up to a remediation action: connection, Talos queries, poll and Lease."""
 
 
-def requests(scene: Scene, deep: bool) -> Iterator[int]:
-    """Yield the numbers of the API requests before which to freeze the process: all that lead up to any remediation
-    action if `deep`, otherwise two that lead up to the first.
-    """
-    acts = [request for _, request in undisturbed(scene)[1].acted]
-    yield from (n for act in acts for n in range(act - ROUND, act)) if deep else (acts[0] - n for n in (ROUND, 1))
+def two_requests(scene: Scene) -> list[int]:
+    """Return the numbers of the first and the last API request that lead up to the first remediation action."""
+    _, act = undisturbed(scene)[1].acted[0]
+    return [act - ROUND, act - 1]
+
+
+def all_requests(scene: Scene) -> list[int]:
+    """Return the numbers of all API requests that lead up to any remediation action."""
+    return [n for _, act in undisturbed(scene)[1].acted for n in range(act - ROUND, act)]
+
+
+freezes = pytest.mark.parametrize(
+    ("name", "requests"),
+    [("worker", two_requests), *(pytest.param(name, all_requests, marks=pytest.mark.deep) for name in ACTS)],
+)
 
 
 def a_neighbour_dies(stage: Stage) -> None:
@@ -30,11 +38,11 @@ def a_neighbour_dies(stage: Stage) -> None:
 
 
 @pytest.mark.thorough
-@acting
+@freezes
 def test_run_whose_process_was_paused_does_not_remediate_based_on_data_read_before_the_pause(
-    name: str, deep: bool
+    name: str, requests: Callable[[Scene], list[int]]
 ) -> None:
-    for request in requests(ACTS[name], deep):
+    for request in requests(ACTS[name]):
         judge, run = ACTS[name].play(pause=(request, a_neighbour_dies))
         assert judge.offences == [], f"stood still before request {request}: {run.sentence}"
 
@@ -51,12 +59,12 @@ def test_safety_checker_flags_a_reboot_that_is_sent_although_another_machine_has
 
 
 @pytest.mark.thorough
-@acting
+@freezes
 def test_run_that_wakes_up_from_a_freeze_does_not_remediate_if_another_run_has_taken_the_lease(
-    name: str, deep: bool
+    name: str, requests: Callable[[Scene], list[int]]
 ) -> None:
     """While the process is frozen, its Workflow ends and another run takes the Lease, remediates and finishes."""
-    for request in requests(ACTS[name], deep):
+    for request in requests(ACTS[name]):
         done: list[int] = []
 
         def succeed(first: Stage, done: list[int] = done) -> None:

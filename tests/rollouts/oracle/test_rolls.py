@@ -21,7 +21,9 @@ pytestmark = pytest.mark.thorough
 
 CONTROL_PLANE, WORKERS = "homelab-cp", "homelab-workers"
 CHANGES = ({"version": "v1.35.1"}, {"config": "next"}, {"infrastructure": "metal-2"})
-FAST, DEEP = 2, 500
+searches = pytest.mark.parametrize(
+    ("examples", "derandomize"), [(2, True), pytest.param(500, False, marks=pytest.mark.deep)]
+)
 
 
 @dataclass(frozen=True)
@@ -78,18 +80,24 @@ def never_refused(roll: Roll) -> None:
         assert run.exit != Exit.DONE or unfinished(simulation, *run.ended) == [], run.log
 
 
-def test_healthy_rollout_is_not_mistaken_for_unsafe_because_of_clock_jumps_delays_or_api_outages(deep: bool) -> None:
-    _try(st.builds(Roll, **WORLD, disturbances=disturbances), deep)
+@searches
+def test_healthy_rollout_is_not_mistaken_for_unsafe_because_of_clock_jumps_delays_or_api_outages(
+    examples: int, derandomize: bool
+) -> None:
+    _try(st.builds(Roll, **WORLD, disturbances=disturbances), examples, derandomize)
 
 
-def test_run_started_at_any_point_of_a_healthy_rollout_never_reports_it_as_unsafe(deep: bool) -> None:
+@searches
+def test_run_started_at_any_point_of_a_healthy_rollout_never_reports_it_as_unsafe(
+    examples: int, derandomize: bool
+) -> None:
     """Check that a run started at any time during a healthy rollout never exits with code 3.
 
     No disturbances are injected, because a clock change before the first poll cannot be detected.
     """
-    _try(st.builds(Roll, **WORLD, disturbances=st.just(()), start=st.integers(1, 2_500)), deep)
+    _try(st.builds(Roll, **WORLD, disturbances=st.just(()), start=st.integers(1, 2_500)), examples, derandomize)
 
 
-def _try(rolls: st.SearchStrategy[Roll], deep: bool) -> None:
-    limits = settings(max_examples=DEEP if deep else FAST, derandomize=not deep, deadline=None, print_blob=True)
+def _try(rolls: st.SearchStrategy[Roll], examples: int, derandomize: bool) -> None:
+    limits = settings(max_examples=examples, derandomize=derandomize, deadline=None, print_blob=True)
     limits(given(rolls)(never_refused))()

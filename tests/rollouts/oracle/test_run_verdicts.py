@@ -47,7 +47,7 @@ def test_second_run_also_fails_if_the_control_plane_is_still_down_after_the_firs
     assert [run(world, scope, scope=scope).exit for scope in ("all", "workers")] == [Exit.REFUSED] * 2
 
 
-@pytest.mark.parametrize(("before", "after"), [(3, 5), (1, 4), (0, 2)])
+@pytest.mark.parametrize(("before", "after"), [(3, 5), pytest.param(1, 4, marks=pytest.mark.deep), (0, 2)])
 @pytest.mark.parametrize("delay", [0, 10])
 @pytest.mark.thorough
 def test_run_succeeds_if_the_worker_pool_is_only_being_scaled_up(before: int, after: int, delay: int) -> None:

@@ -12,11 +12,10 @@ from tests.support.rollouts.harness import pages
 
 pytestmark = pytest.mark.thorough
 
-QUICK = (0, 7, 9, 12)
-SEEDS = [pytest.param(seed, marks=() if seed in QUICK else pytest.mark.deep) for seed in range(49)]
 
-
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize(
+    "seed", [0, 9, *(pytest.param(seed, marks=pytest.mark.deep) for seed in (*range(1, 9), *range(10, 49)))]
+)
 def test_random_rollout_honours_soak_time_health_checks_approvals_and_windows(seed: int) -> None:
     scenario = generate(seed)
     assert Rollout(scenario).play() == {}, scenario
@@ -33,10 +32,12 @@ BROKEN = Scenario(changed=("a",), soak=150, events=(Event("node breaks", 1, 100)
         ("soak", replace(SMALL, soak=60), {"soak": 50}),
         ("check", replace(SMALL, stable_for=60), {"stable_for": 50}),
         ("approval", replace(SMALL, after_first=True), {"after_first": False}),
-        ("approval", replace(SINGLE, before_workers=True), {"before_workers": False}),
+        pytest.param(
+            "approval", replace(SINGLE, before_workers=True), {"before_workers": False}, marks=pytest.mark.deep
+        ),
         ("window", replace(SINGLE, window=(30, 20)), {"window": None}),
         ("success", replace(SINGLE, stable_for=60), {"stable_for": 0}),
-        ("finishes", SINGLE, {"window": (0, 1)}),
+        pytest.param("finishes", SINGLE, {"window": (0, 1)}, marks=pytest.mark.deep),
     ],
 )
 def test_safety_checker_detects_a_run_that_does_not_wait_as_long_as_its_config_requires(
@@ -48,10 +49,10 @@ def test_safety_checker_detects_a_run_that_does_not_wait_as_long_as_its_config_r
 @pytest.mark.parametrize(
     ("invariant", "scenario", "parameters"),
     [
-        ("success", SINGLE, {"scope": "control-plane"}),
+        pytest.param("success", SINGLE, {"scope": "control-plane"}, marks=pytest.mark.deep),
         ("repair", BROKEN, {"repairAfter": "1h"}),
-        ("page", SINGLE, {"stuckAfter": "5s", "pollInterval": "5s"}),
-        ("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}),
+        pytest.param("page", SINGLE, {"stuckAfter": "5s", "pollInterval": "5s"}, marks=pytest.mark.deep),
+        pytest.param("timeout", SINGLE, {"workersTimeout": "5s", "pollInterval": "5s"}, marks=pytest.mark.deep),
     ],
 )
 def test_safety_checker_reports_a_violation_for_a_deliberately_misconfigured_run(
@@ -66,8 +67,15 @@ def test_new_commit_or_revert_does_not_cut_a_soak_short(what: str) -> None:
     assert Rollout(scenario).play() == {}
 
 
-@pytest.mark.parametrize("delay", [5, 120], ids=["during the replacement", "after it"])
-@pytest.mark.parametrize("wait", [{"soak": 300}, {"stable_for": 20, "rebuild": 300}], ids=["soak", "check"])
+@pytest.mark.parametrize(
+    ("wait", "delay"),
+    [
+        pytest.param({"soak": 300}, 5, id="soak-during the replacement"),
+        pytest.param({"stable_for": 20, "rebuild": 300}, 120, id="check-after it"),
+        pytest.param({"soak": 300}, 120, id="soak-after it", marks=pytest.mark.deep),
+        pytest.param({"stable_for": 20, "rebuild": 300}, 5, id="check-during the replacement", marks=pytest.mark.deep),
+    ],
+)
 def test_next_run_completes_a_rollout_that_was_stopped_before_its_last_soak_or_health_check_ended(
     wait: dict, delay: int
 ) -> None:

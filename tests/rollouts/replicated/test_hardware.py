@@ -14,7 +14,7 @@ from tests.rollouts.replicated.driver import World, simulate
 from tests.rollouts.replicated.model import violations
 from tests.rollouts.replicated.model.facts import Defect
 from tests.rollouts.replicated.scenario import FIRST_HARDWARE_SEED, HARDWARE_FAULTS, Disturbance, Scenario, draw
-from tests.rollouts.replicated.test_worlds import CHECKED, SMALL, assert_no_violation, seeds
+from tests.rollouts.replicated.test_worlds import CHECKED, SMALL, assert_no_violation
 from workflows.submission.deletion import Deletion
 
 pytestmark = pytest.mark.thorough
@@ -29,8 +29,14 @@ def at_rest(*kinds: str, **fields) -> Scenario:
     return replace(AT_REST, disturbances=tuple(Disturbance(kind, "run-ended", 1, 5) for kind in kinds), **fields)
 
 
-@pytest.mark.parametrize("provider", ["talos", "kubeadm"])
-@pytest.mark.parametrize("fault", HARDWARE_FAULTS)
+@pytest.mark.parametrize(
+    ("fault", "provider"),
+    [
+        *((fault, "talos") for fault in HARDWARE_FAULTS),
+        ("dead-etcd", "kubeadm"),
+        *(pytest.param(fault, "kubeadm", marks=pytest.mark.deep) for fault in HARDWARE_FAULTS if fault != "dead-etcd"),
+    ],
+)
 def test_each_fault_outside_a_rollout_is_fixed_without_an_override(fault: str, provider: str) -> None:
     kinds = (fault, "degraded-machine") if fault == "faulty-successor" else (fault,)
     history = assert_no_violation(at_rest(*kinds, provider=provider)).history
@@ -47,7 +53,7 @@ def test_worker_whose_host_is_lost_is_retired_by_a_permit_if_there_is_no_spare()
     assert world.cluster.pool("a").replicas == 2
 
 
-@pytest.mark.parametrize("seed", seeds(0, 8, 300))
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(3, 300))])
 def test_random_hardware_faults_end_in_a_working_cluster(seed: int) -> None:
     assert_no_violation(draw(FIRST_HARDWARE_SEED + seed))
 

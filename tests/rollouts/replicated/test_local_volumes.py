@@ -18,10 +18,11 @@ from tests.rollouts.replicated.cluster import SlowCluster
 from tests.rollouts.replicated.driver import World, simulate
 from tests.rollouts.replicated.model.facts import Grant
 from tests.rollouts.replicated.scenario import draw
-from tests.rollouts.replicated.test_worlds import seeds
 from tests.support.gate.second_check import remove_wait_for_volumes
 from tests.support.storage import cloudnativepg
 from tests.support.storage.cloudnativepg import WIPED, on
+
+pytestmark = pytest.mark.thorough
 
 WAIVERS = "local-volume/db/cache-*,last-copy/db/scratch-*"
 UNWAIVED, WAIVED = ("data", "pg"), ("cache", "scratch")
@@ -98,13 +99,13 @@ def roll_out(seed: int, monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     return counts
 
 
-@pytest.mark.parametrize("seed", seeds(0, 4, 300))
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 300))])
 def test_second_check_raises_no_false_alarm(seed, monkeypatch) -> None:
     counts = roll_out(seed, monkeypatch)
     assert (counts["runs that the second check ends"], counts["wipes an unwaived volume"]) == (0, 0)
 
 
-@pytest.mark.parametrize("seed", seeds(0, 2, 40))
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 40))])
 def test_second_check_keeps_the_volumes_if_the_wait_is_missing(seed, monkeypatch) -> None:
     remove_wait_for_volumes(monkeypatch)
     assert roll_out(seed, monkeypatch)["wipes an unwaived volume"] == 0

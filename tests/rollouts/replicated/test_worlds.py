@@ -12,7 +12,6 @@ from tests.rollouts.replicated.model import violations
 from tests.rollouts.replicated.model.facts import Settings
 from tests.rollouts.replicated.model.replacements import pool_of
 from tests.rollouts.replicated.scenario import (
-    BAD_SPECS,
     LONG_SOAK,
     Disturbance,
     Scenario,
@@ -22,6 +21,8 @@ from tests.rollouts.replicated.scenario import (
     draw_without_outage,
 )
 from tests.rollouts.replicated.trace import clock, describe, timeline
+
+pytestmark = pytest.mark.thorough
 
 CHECKED = Settings(stable_for=30, source_lag=20)
 SMALL = replace(
@@ -44,18 +45,6 @@ RARE = {
 """Scenarios that random seeds rarely generate, by name, each with the disturbance to inject."""
 
 
-def seeds(quick: int, thorough: int, deep: int) -> list:
-    """Return `deep` random seeds as pytest parameters.
-
-    The first `quick` seeds always run. The following ones, up to `thorough`, are marked thorough, and the rest deep.
-    """
-    return [
-        *range(quick),
-        *(pytest.param(seed, marks=pytest.mark.thorough) for seed in range(quick, thorough)),
-        *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(thorough, deep)),
-    ]
-
-
 def assert_no_violation(scenario: Scenario) -> World:
     world = simulate(scenario)
     if found := violations(world.history):
@@ -64,26 +53,26 @@ def assert_no_violation(scenario: Scenario) -> World:
     return world
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", seeds(3, 10, 300))
+@pytest.mark.parametrize(
+    "seed", [0, 1, 3, 5, *(pytest.param(seed, marks=pytest.mark.deep) for seed in (2, 4, *range(6, 300)))]
+)
 def test_simulated_rollout_with_random_faults_is_safe_and_converges_if_the_operator_follows_the_output(
     seed: int,
 ) -> None:
     assert_no_violation(draw(seed))
 
 
-@pytest.mark.parametrize("seed", seeds(0, 5, 150))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 150))])
 def test_sidero_labs_provider_0_6_is_safe_and_converges_under_random_faults(seed: int) -> None:
     assert_no_violation(replace(draw(seed), provider="talos", provider_line="0.6", in_place=False))
 
 
-@pytest.mark.parametrize("seed", seeds(0, 2, 6))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 6))])
 def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: int) -> None:
     world = assert_no_violation(replace(draw(seed), connected=True))
     assert any("[heartbeat]" in run.log for run in world.cluster.runs)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "seed",
     [
@@ -98,7 +87,6 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
     assert_no_violation(draw_without_outage(seed))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "seed",
     [
@@ -120,13 +108,13 @@ def test_operator_gets_out_of_an_outage_that_few_seeds_reach(seed: int) -> None:
     assert_no_violation(draw_with_sound_storage(seed))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", [pytest.param(39, id="closing its record"), pytest.param(134, id="inspecting it")])
+@pytest.mark.parametrize(
+    "seed", [pytest.param(39, id="closing its record"), pytest.param(134, id="inspecting it", marks=pytest.mark.deep)]
+)
 def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int) -> None:
     assert_no_violation(draw_with_talos(seed))
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize(
     "seed",
     [
@@ -134,16 +122,16 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(81, id="a failed hook needs no acknowledgement, although two pods ran"),
         pytest.param(152, id="a starting control-plane machine needs no repair"),
         pytest.param(304, id="a starting worker needs no repair when the budget is exceeded"),
-        pytest.param(300, id="an upgrade cycle names the failed worker"),
+        pytest.param(300, id="an upgrade cycle names the failed worker", marks=pytest.mark.deep),
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
-        pytest.param(665, id="the gate is not called down just after a run's last write"),
+        pytest.param(665, id="the gate is not called down just after a run's last write", marks=pytest.mark.deep),
         pytest.param(
             1086, id="the Lease of a predecessor's Node casts no doubt on its successor", marks=pytest.mark.deep
         ),
         pytest.param(1119, id="a repair run waits for the second of two named machines"),
         pytest.param(1218, id="a worker is retried after the control plane's upgrade has begun"),
-        pytest.param(1460, id="a deadlock that outlasts a remedy pages again"),
+        pytest.param(1460, id="a deadlock that outlasts a remedy pages again", marks=pytest.mark.deep),
         pytest.param(1525, id="slow requests are no deadlock"),
         pytest.param(1560, id="talosctl is not pointed at a machine without an address", marks=pytest.mark.deep),
         pytest.param(
@@ -158,22 +146,22 @@ def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int)
     assert_no_violation(draw(seed))
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", seeds(1, 5, 40))
+@pytest.mark.parametrize(
+    "seed", [0, 3, 4, *(pytest.param(seed, marks=pytest.mark.deep) for seed in (1, 2, *range(5, 40)))]
+)
 def test_rollout_without_disturbances_completes_in_a_single_run(seed: int) -> None:
     history = assert_no_violation(draw(seed).undisturbed()).history
     assert [run.outcome for run in history.runs] == ["completed"]
     assert all(departure.permit or pool_of(departure).exempt for departure in history.departures)
 
 
-@pytest.mark.parametrize("seed", seeds(0, 1, 8))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 8))])
 @pytest.mark.parametrize("situation", RARE)
 def test_simulated_rollout_stays_safe_when_a_rare_fault_is_injected(situation: str, seed: int) -> None:
     scenario, disturbance = RARE[situation]
     assert_no_violation(replace(scenario, disturbances=(replace(disturbance, seed=seed),)))
 
 
-@pytest.mark.thorough
 def test_repair_does_not_skip_a_check_that_passed_only_because_it_lagged_behind_the_last_wipe() -> None:
     scenario, disturbance = RARE["dead machine during a rebuild"]
     revert = Disturbance("revert", "ready", 1, 310)
@@ -190,7 +178,6 @@ def test_operator_is_reminded_daily_of_a_health_check_that_never_passes() -> Non
     assert_no_violation(replace(SMALL, disturbances=(broken,), unattended=True))
 
 
-@pytest.mark.thorough
 def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_check() -> None:
     world = World(replace(SMALL, rebuild=2000))
     world.cluster.checks.clear()
@@ -199,16 +186,23 @@ def test_safety_model_reports_violations_for_a_rollout_without_a_storage_health_
     assert kinds == {"last-copy", "overlap", "early-success", "unfinished"}
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("flaw", BAD_SPECS)
-@pytest.mark.parametrize("pool", ["cp", "a"])
+@pytest.mark.parametrize(
+    ("pool", "flaw"),
+    [
+        ("cp", "never-ready"),
+        ("cp", "dies-late"),
+        ("a", "no-node"),
+        ("a", "degraded"),
+        *(pytest.param("cp", flaw, marks=pytest.mark.deep) for flaw in ("no-node", "degraded")),
+        *(pytest.param("a", flaw, marks=pytest.mark.deep) for flaw in ("never-ready", "dies-late")),
+    ],
+)
 def test_revert_of_a_bad_commit_to_both_scopes_converges(pool: str, flaw: str) -> None:
     soaking = replace(SMALL, settings=Settings(soak=LONG_SOAK, budget=2, poll_interval=60), copies=0)
     world = assert_no_violation(replace(soaking, changed=("cp", "a"), bad=(pool, flaw)))
     assert "revert or correct a commit" in world.operator.remedies
 
 
-@pytest.mark.thorough
 def test_operator_scales_a_lost_host_away_without_an_override() -> None:
     wipe = Disturbance("failed-wipe", "start", 1, 0)
     world = assert_no_violation(replace(SMALL, workers={"a": 3}, disturbances=(wipe,)))

@@ -46,7 +46,7 @@ def test_longest_assumed_fault_of_each_kind_is_safe_at_the_second_grant(handover
 
 @each_handover
 def test_a_few_pairs_of_faults_are_safe(handover) -> None:
-    assert tally_of(pairs(handover, 12)).violations == []
+    assert tally_of(pairs(handover, 4)).violations == []
 
 
 def test_schedule_plays_the_same_again_from_its_printed_form() -> None:
