@@ -8,6 +8,7 @@ from pydantic import ValidationError
 
 from guards.flags import read_parameters
 from tests.support.export.lua import health
+from tests.workflows.manifests.reading import names
 from tests.workflows.manifests.test_filter import control_plane, passes
 from workflows.manifests import backstop, rbac
 from workflows.manifests.admission import objects
@@ -71,9 +72,20 @@ def test_kubeadm_trigger_identifies_cluster_by_owner_reference() -> None:
     changed = control_plane(8, labels=None, ownerReferences=OWNER)
     events = [(orphan, None), (owned, None), (owned, orphan), (owned, owned), (changed, owned)]
     assert [passes(script, *each) for each in events] == [False, True, True, False, True]
-    assert "metadata.labels " not in json.dumps(
-        [fill["src"] for fill in spec["triggers"][0]["template"]["k8s"]["parameters"]]
+
+    k8s = spec["triggers"][0]["template"]["k8s"]
+    sources = {fill["dest"]: fill["src"] for fill in k8s["parameters"]}
+    assert "metadata.labels " not in json.dumps(list(sources.values()))
+    place = names(k8s["source"]["resource"]["spec"]["arguments"]["parameters"]).index("clusterName")
+    assert sources[f"spec.arguments.parameters.{place}.value"]["dataTemplate"] == (
+        '{{ range .Input.body.metadata.ownerReferences }}{{ if eq .kind "Cluster" }}{{ .name }}{{ end }}{{ end }}'
     )
+
+
+def test_label_that_disables_the_gate_is_in_the_policy_so_that_it_works_without_the_permit_crd() -> None:
+    """The API server loads a policy's parameters before it looks at the selectors of the binding."""
+    selector = policy(site())["matchConstraints"]["namespaceSelector"]
+    assert selector["matchExpressions"] == [{"key": "capi-rollout/gate", "operator": "NotIn", "values": ["disabled"]}]
 
 
 def test_periodic_resync_is_told_the_control_plane_kinds_only_if_some_cluster_does_not_use_talos() -> None:

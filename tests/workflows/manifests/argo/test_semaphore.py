@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from tests.support.export.fleets import fleet
+from tests.workflows.manifests.reading import step
 from workflows import template
 from workflows.exporter.overlay import render_overlay
 from workflows.manifests import settings
@@ -45,6 +46,13 @@ def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_sus
     ((reference,), (config_map,)) = holder["synchronization"]["semaphores"], settings.semaphore_manifests(limited)
     name, key = (reference["configMapKeyRef"][field] for field in ("name", "key"))
     assert (config_map["metadata"]["name"], config_map["data"]) == (name, {key: "3"})
+
+
+@pytest.mark.parametrize("keys", [{"maxConcurrentClusters": 3}, {"approval": {"beforeWorkers": True}}])
+@pytest.mark.thorough
+def test_workers_do_not_roll_if_the_control_planes_step_ended_the_run_after_a_wait(keys: dict[str, Any]) -> None:
+    conditions = step(template.build(site(**keys)), "workers")["when"].split(" && ")
+    assert "{{=(steps['control-plane'].outputs?.parameters?.['decision'] ?? '') in ['', 'roll']}}" in conditions
 
 
 @pytest.mark.thorough

@@ -315,3 +315,12 @@ def test_only_log_in_message_lets_the_log_of_a_hook_into_the_message_of_its_argo
     assert mine(tmp_path, PLAIN, logInMessage=True)["script"]["terminationMessagePolicy"] == "FallbackToLogsOnError"
     with pytest.raises(ValueError, match="set terminationMessagePolicy"):
         Hook(name="own", template_ref={"name": "ops", "template": "echo"}, log_in_message=True)
+
+
+@pytest.mark.thorough
+def test_after_rollout_hooks_also_run_if_the_run_is_stopped_or_fails(tmp_path: Path) -> None:
+    spec = build(written(tmp_path, {"afterRollout": [NOTIFY]}))["spec"]
+    hook = spec["hooks"]["cut-short"]
+    assert hook["expression"] == "workflow.status in ['Failed', 'Error']"
+    (cut_short,) = (each for each in spec["templates"] if each["name"] == hook["template"])
+    assert [step["hooks"]["exit"]["template"] for (step,) in cut_short["steps"]] == ["finish"]
