@@ -121,7 +121,7 @@ def inventory(management: Management, namespace: str, workload: Path) -> set[str
 
 
 @pytest.mark.parametrize("power", ["steady", pytest.param("power_cut", marks=pytest.mark.deep)])
-def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc(
+def test_after_a_bad_release_and_a_stop_one_commit_replaces_seven_machines_without_a_bmc(
     management: Management, user: User, tmp_path_factory: pytest.TempPathFactory, power: str
 ) -> None:
     def play() -> None:
@@ -154,11 +154,16 @@ def test_stop_outlasts_a_commit_and_submit_replaces_seven_machines_without_a_bmc
             stop_a_rollout(user.shell, lab, bus_namespace)
             hosts |= hosts_of_machines(lab)
 
+            assert_commit_stays_stopped(lab, 2, CP)
+            assert_commit_stays_stopped(lab, 0, WEB, CP)
+            start = submit_and_cut_power if power == "power_cut" else submit
+            lab.finish(start(user.shell, lab))
+            assert lab.available(CP, 0) == 3
+            hosts |= hosts_of_machines(lab)
+
             with periodic_resync(lab, *WORKERS):
-                assert_commit_stays_stopped(lab, 2, *WORKERS, CP)
-                start = submit_and_cut_power if power == "power_cut" else submit
-                follow(user, lab, start(user.shell, lab))
-            assert_replaced_one_by_one(lab, hosts, HOMELAB, 2)
+                follow(user, lab, commit_and_trigger(lab, 3, *WORKERS, CP))
+            assert_replaced_one_by_one(lab, hosts, HOMELAB, 3)
 
             user.shell("capi-rollout uninstall --yes", gitops)
             assert inventory(management, namespace, workload) == before | {"secret/capi-rollout-talos"}

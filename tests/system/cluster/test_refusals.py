@@ -129,7 +129,16 @@ CASES: dict[str, tuple[tuple[str, str], Object, Object, str]] = {
 }
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize(
+    "case",
+    [
+        *("cp-surge-1", "cp-ondelete", "cp-of-2", "md-surge-1", "md-unavailable-67%", "held"),
+        *(
+            pytest.param(case, marks=pytest.mark.deep)
+            for case in ("cp-surge-absent", "cp-surge-percent", "cp-of-1", "md-surge-absent", "md-ondelete")
+        ),
+    ],
+)
 def test_preflight_exits_3_if_the_cluster_has_unsafe_settings_or_the_hold_annotation(
     management: Management, talos: str, case: str
 ) -> None:

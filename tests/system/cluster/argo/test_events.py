@@ -190,8 +190,8 @@ def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_o
     assert probe.runs() == sorted([*before, first.name, second.name])
 
 
-def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, deep: bool) -> None:
-    many = 20 if deep else 2
+@pytest.mark.parametrize("many", [2, pytest.param(20, marks=pytest.mark.deep)])
+def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, many: int) -> None:
     before = booted.runs(CP)
     first = booted.control_plane(CP)["metadata"]["generation"]
     booted.changes(CP, [strategy((count + 1) % 2) for count in range(many)])

@@ -13,7 +13,7 @@ from tests.workflows.manifests.reading import part
 from workflows.manifests.argo.rounds import ROUNDS_PER_BATCH
 from workflows.template import build
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
+pytestmark = pytest.mark.cluster("capi")
 
 NAMESPACE = "expressions"
 FAILS, LAST = "fails", "99;"
@@ -155,6 +155,7 @@ def test_decision_of_a_scope_is_that_of_its_last_step_that_succeeded(argo: Manag
     [("1", "", True), ("0", "", False), (None, "", False), ("0", "cp-2", True)],
     ids=["health-check", "rollout", "no-preflight", "replace"],
 )
+@pytest.mark.deep
 def test_a_step_mounts_the_talos_credential_only_to_ask_etcd(argo: Management, asks_etcd, machine, is_mounted) -> None:
     template, name = build(EXAMPLE), f"credential-{asks_etcd}-{machine or 'none'}".lower()
     (volume,) = (each for each in part(template, "control-plane")["volumes"] if each["name"] == "hosts")

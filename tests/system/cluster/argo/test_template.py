@@ -54,6 +54,7 @@ def lost(sent: object, held: object, path: str = "spec") -> list[str]:
     return [] if sent == held or path.endswith(".image") else [f"{path}: {sent!r} became {held!r}"]
 
 
+@pytest.mark.deep
 def test_step_pod_runs_the_image_built_from_this_checkout(management: Management, run: Run) -> None:
     pod, *_ = management.list("pods", "argo", f"workflows.argoproj.io/workflow={run.name}")
     main = next(one for one in pod["status"]["containerStatuses"] if one["name"] == "main")
@@ -86,12 +87,14 @@ def config_digest(management: Management) -> str:
     return str(manifest["config"]["digest"])
 
 
+@pytest.mark.deep
 def test_scope_workers_skips_the_control_plane_step_without_an_error(run: Run) -> None:
     """The control-plane step is out of scope, so it must neither run nor fail."""
     assert run.exit == 0
     assert {node["phase"] for node in run.nodes("control-plane")} == {"Skipped"}
 
 
+@pytest.mark.deep
 def test_steps_receive_the_cluster_specific_values_from_the_config_file(run: Run) -> None:
     """The Workflow's `workersTimeout` stays empty, whoever submits it.
 
@@ -104,6 +107,7 @@ def test_steps_receive_the_cluster_specific_values_from_the_config_file(run: Run
     assert "47m" in told["siteValues"]
 
 
+@pytest.mark.deep
 def test_run_refused_by_preflight_fails_and_argo_list_shows_the_reason(management: Management, workers: str) -> None:
     run = management.submit(workers, "--scope", "control-plane").ended()
     assert (run.phase, run.exit) == ("Failed", 3)

@@ -88,12 +88,20 @@ def is_etcd_healthy(lab: Lab) -> bool:
     return conditions["EtcdClusterHealthyCondition"] == "True"
 
 
-def test_ready_machine_with_a_dead_etcd_member_is_replaced(new_lab: NewLab) -> None:
+def test_dead_etcd_member_of_a_ready_machine_holds_a_rollout_and_can_be_replaced(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3, WEB: 1})
     broken = lab.machines(CP)[1]
     store_talos_credential(lab)
     lab.annotate("machines", broken, "lab.talos/etcd", "unhealthy")
     wait_for("the provider to notice", lambda: lab.wake_controllers() or not is_etcd_healthy(lab), 90, 3)
+
+    lab.commit(1, CP)
+    held = lab.submit()
+    lab.reported(held, "[quorum]")
+    lab.assert_held(5)
+    lab.cli("stop")
+    assert (held.ended().phase, lab.seen.grants) == ("Failed", [])
+    lab.commit(0, CP)
 
     with replacing(lab, broken) as (command, run):
         lab.finish(run)

@@ -132,7 +132,7 @@ def assert_stays_stopped(lab: Lab, bus_namespace: str) -> None:
 
 
 def assert_commit_stays_stopped(lab: Lab, revision: int, *pools: str) -> None:
-    """Commit a new version. Its run is refused, and no machine gets a permit or goes."""
+    """Commit another version. Its run is refused, and no machine gets a permit or goes."""
     grants, departures = len(lab.seen.grants), len(lab.seen.departures)
     lab.finish(commit_and_trigger(lab, revision, *pools), 3, "stopped")
     lab.assert_held(5)

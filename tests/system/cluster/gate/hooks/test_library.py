@@ -15,7 +15,7 @@ from tests.system.cluster.support.management import Object, Run
 from workflows import Site, mutex, rollout
 from workflows.manifests.pod_security import restricted_container_context, restricted_pod_context
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 @pytest.fixture(scope="module")
@@ -108,7 +108,6 @@ def test_two_clusters_roll_in_turn_and_a_killed_step_starts_no_second_run(instal
     assert [(lab.seen.violations(), lab.available(WEB, 1)) for lab in installed.labs] == [([], 1)] * 2
 
 
-@pytest.mark.deep
 def test_job_with_the_mutex_keeps_a_run_queued_and_terminating_that_run_fails_its_step(
     installed: Fleet, site: Site
 ) -> None:
@@ -141,7 +140,6 @@ def test_job_with_the_mutex_keeps_a_run_queued_and_terminating_that_run_fails_it
     assert holder not in installed.cli(first, "explain")
 
 
-@pytest.mark.deep
 def test_step_inside_a_template_with_its_clusters_mutex_fails_instead_of_waiting(installed: Fleet, site: Site) -> None:
     first, _ = installed.labs
     arguments = [Parameter(name="cluster", value=key(first))]  # `rollout` itself refuses a cluster that it can see
@@ -155,7 +153,6 @@ def test_step_inside_a_template_with_its_clusters_mutex_fails_instead_of_waiting
     assert (outer.phase, outputs(outer, "inner")["exit-code"], runs_of(installed, outer)) == ("Failed", "2", [])
 
 
-@pytest.mark.deep
 def test_stopping_the_outer_workflow_leaves_its_run_running(installed: Fleet, site: Site) -> None:
     first, _ = installed.labs
     slow_wipe(first, on=True)

@@ -29,8 +29,9 @@ def assert_recovered(lab: Lab, pool: str, revision: int, broken: str) -> None:
     assert len(lab.seen.departures) == (4 if revision else 2)
 
 
-@pytest.mark.deep
-@RECOVERIES
+@pytest.mark.parametrize(
+    "revision", [pytest.param(0, id="revert"), pytest.param(2, id="roll-forward", marks=pytest.mark.deep)]
+)
 def test_bad_worker_commit_breaks_only_one_machine_and_a_later_commit_repairs_it(
     new_lab: NewLab, revision: int
 ) -> None:

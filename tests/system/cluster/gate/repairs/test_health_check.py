@@ -127,7 +127,6 @@ def test_dead_worker_is_replaced_unattended_although_its_storage_is_unhealthy(
     assert lab.seen.violations() == []
 
 
-@pytest.mark.deep
 def test_two_dead_workers_stay_and_finish_by_the_printed_commands(management: Management, new_lab: NewLab) -> None:
     lab = checked_lab(management, new_lab, 3, {})
     settle(lab)
