@@ -111,7 +111,9 @@ def test_stuck_machine_is_rebooted_but_not_deleted_if_its_etcd_member_cannot_be_
     assert (len(cluster.reboot_times_by_uid), cluster.api_deleted_uids) == (1, [])
 
 
-@pytest.mark.parametrize("seconds", range(5, 70, 10))
+@pytest.mark.parametrize(
+    "seconds", [5, 35, *(pytest.param(seconds, marks=pytest.mark.deep) for seconds in (15, 25, 45, 55, 65))]
+)
 def test_watch_mode_run_succeeds_if_the_control_plane_provider_is_upgraded_during_the_run(
     seconds: int,
 ) -> None:

@@ -122,8 +122,17 @@ def test_eviction_is_repeated_until_the_budget_allows_it(lab, apps):
     assert (lab.grants[0].at > 400, apps.stopped_abruptly) == (True, [])
 
 
-@pytest.mark.parametrize("obstacle", ["disruption budget web", "still terminating", "not completed"])
-@pytest.mark.parametrize("loses_its_pod", [False, True])
+@pytest.mark.parametrize(
+    ("loses_its_pod", "obstacle"),
+    [
+        pytest.param(False, "disruption budget web", marks=pytest.mark.deep),
+        (False, "still terminating"),
+        (False, "not completed"),
+        (True, "disruption budget web"),
+        pytest.param(True, "still terminating", marks=pytest.mark.deep),
+        pytest.param(True, "not completed", marks=pytest.mark.deep),
+    ],
+)
 def test_pod_that_never_leaves_fails_the_run_at_the_time_limit(lab, apps, obstacle, loses_its_pod):
     pod = apps.add("web", "cp-1")
     if obstacle == "still terminating":

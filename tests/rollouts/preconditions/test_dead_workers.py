@@ -50,14 +50,15 @@ def test_proven_worker_goes_without_the_word_and_its_successor_must_pass_the_che
 def test_replacement_stays_open_while_the_check_fails(lab):
     kill(lab, "w-2")
     lab.linstor.sync = lambda: None
-    assert (replace(lab, workersTimeout="1h").exit != 0, lab.removed, len(lab.records)) == (True, ["w-2"], 1)
+    run = replace_machine(lab, "w-2", HOUR / 2, **ENTRY, workersTimeout="1h")
+    assert (run.exit != 0, lab.removed, len(lab.records)) == (True, ["w-2"], 1)
 
 
 @pytest.mark.parametrize("repair", ["true", "false"])
 def test_outdated_worker_goes_by_the_same_rule(lab, repair):
     lab.change_pool_spec("w", config="v2")
     kill(lab, "w-2")
-    lab.roll(HOUR / 2, repair=repair)
+    lab.roll(HOUR / 2, until=lambda: lab.removed, repair=repair)
     assert lab.removed[:1] == ["w-2"]
 
 

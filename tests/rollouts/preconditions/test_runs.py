@@ -13,7 +13,6 @@ pytestmark = pytest.mark.thorough
 
 RECHECK = 120 + 30
 """The longest time in seconds until a precondition is evaluated again: the documented two minutes, plus one poll."""
-MISSPELT = pytest.mark.parametrize(("pool", "kind"), [("cp", METAL), ("w", METAL), ("w", TALOS)])
 
 
 def upgrade(lab: Lab, version: str, *pools: str) -> None:
@@ -36,8 +35,17 @@ def untouched(lab: Lab) -> bool:
 # Versions
 
 
-@pytest.mark.parametrize("probes", ["references", None], ids=["references", "an older config file"])
-@pytest.mark.parametrize(("version", "rule"), [("v1.37.0", "minor-skip"), ("v1.34.0", "downgrade")])
+@pytest.mark.parametrize(
+    ("version", "rule", "probes"),
+    [
+        ("v1.37.0", "minor-skip", "references"),
+        pytest.param(
+            "v1.37.0", "minor-skip", None, id="v1.37.0-minor-skip-an older config file", marks=pytest.mark.deep
+        ),
+        pytest.param("v1.34.0", "downgrade", "references", marks=pytest.mark.deep),
+        pytest.param("v1.34.0", "downgrade", None, id="v1.34.0-downgrade-an older config file"),
+    ],
+)
 def test_downgrade_or_skipped_minor_version_removes_no_machine_until_the_version_is_corrected(version, rule, probes):
     lab = Probing()
     upgrade(lab, version)
@@ -69,7 +77,7 @@ def test_commit_that_skips_a_minor_version_stops_the_rollout_until_the_version_i
     lab.run().succeeded()
 
 
-@pytest.mark.parametrize("replaced", [0, 1, 2])
+@pytest.mark.parametrize("replaced", [0, pytest.param(1, marks=pytest.mark.deep), 2])
 def test_unfinished_minor_upgrade_can_be_undone(replaced):
     lab = Probing()
     upgrade(lab, "v1.36.0")
@@ -96,7 +104,9 @@ def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plan
 # Templates
 
 
-@MISSPELT
+@pytest.mark.parametrize(
+    ("pool", "kind"), [("cp", METAL), pytest.param("w", METAL, marks=pytest.mark.deep), ("w", TALOS)]
+)
 def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool, kind):
     lab = misspelt(pool, kind)
     lab.commit("cp")
@@ -110,7 +120,9 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     assert len(lab.removed) == (3 if pool == "cp" else 6)
 
 
-@MISSPELT
+@pytest.mark.parametrize(
+    ("pool", "kind"), [pytest.param("cp", METAL, marks=pytest.mark.deep), ("w", METAL), ("w", TALOS)]
+)
 def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     lab = misspelt(pool, kind)
     lab.at(1000, lambda: lab.create_template("typo", kind))
@@ -140,8 +152,17 @@ def test_run_waits_until_rbac_allows_it_to_list_templates():
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("moment", ["between two machines", "just before the permit", "during a soak"])
+@pytest.mark.parametrize(
+    ("moment", "pool"),
+    [
+        ("between two machines", "cp"),
+        pytest.param("between two machines", "w", marks=pytest.mark.deep),
+        pytest.param("just before the permit", "cp", marks=pytest.mark.deep),
+        ("just before the permit", "w"),
+        ("during a soak", "cp"),
+        pytest.param("during a soak", "w", marks=pytest.mark.deep),
+    ],
+)
 def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreated(pool, moment):
     lab = Probing(pool)
     delay = {"between two machines": 0, "just before the permit": SOAK - 2, "during a soak": SOAK / 2}[moment]
@@ -262,7 +283,7 @@ def test_missing_template_is_notified_once_within_minutes(wait):
     assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("pool", ["cp", pytest.param("w", marks=pytest.mark.deep)])
 def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_missing(pool):
     lab, alerts = misspelt(pool), []
     lab.at(1.5 * HOUR, lambda: (alerts.append(lab.alerting), lab.create_template("typo")))
@@ -287,8 +308,15 @@ def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a
 WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-template": {}}
 
 
-@pytest.mark.parametrize("pools", [1, 20])
-@pytest.mark.parametrize("rule", WAITS)
+@pytest.mark.parametrize("pools", [pytest.param(1, marks=pytest.mark.deep), 20])
+@pytest.mark.parametrize(
+    "rule",
+    [
+        pytest.param("window", marks=pytest.mark.deep),
+        pytest.param("approval", marks=pytest.mark.deep),
+        "missing-template",
+    ],
+)
 def test_waiting_run_sends_at_most_15_requests_a_minute(rule, pools):
     """Check that a waiting run sends at most 15 API requests a minute, not counting Lease renewals, as in
     docs/design/benchmarks.md.

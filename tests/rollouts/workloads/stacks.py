@@ -3,8 +3,6 @@
 import re
 from contextlib import nullcontext
 
-import pytest
-
 from guards.simulator.timing import METAL
 from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal
@@ -17,10 +15,6 @@ SLOW = METAL.scaled(20 * MINUTE, None)
 SETTINGS = {
     "preconditions": "workloads,nodeTest", "controlPlaneTimeout": "45m", "workersTimeout": "60m", "pollInterval": "5m",
 }  # fmt: skip
-
-
-def deep(*values):
-    return pytest.param(*values, marks=pytest.mark.deep)
 
 
 class WithWorkloadCluster(WithWorkloads):

@@ -45,8 +45,15 @@ def test_page_names_the_workload_its_pod_the_node_and_the_reason():
         assert part in page.text
 
 
-@pytest.mark.parametrize("checked", [False, True])
-@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize(
+    ("pool", "checked"),
+    [
+        ("cp", False),
+        pytest.param("cp", True, marks=pytest.mark.deep),
+        pytest.param("w", False, marks=pytest.mark.deep),
+        ("w", True),
+    ],
+)
 def test_ordinary_run_finishes_a_revert(pool, checked):
     lab = held(pool, checked=checked)
     lab.stop_run()
@@ -112,7 +119,7 @@ def assert_names_the_workload_and_the_revert(text):
         ("w", ["w-2"], 240, None),
         ("w", ["w-4"], 240, None),
         ("w", ["w-2", "w-3"], 240, 3),
-        ("w", ["cp-2"], 900, 4),
+        pytest.param("w", ["cp-2"], 900, 4, marks=pytest.mark.deep),
         ("cp", ["cp-2"], 900, 4),
     ],
 )
@@ -128,6 +135,7 @@ def test_cause_and_revert_are_still_shown_after_a_machine_dies(pool, dead, secon
         assert sum("shop/driver" in page.text for page in lab.urgent) == 1
 
 
+@pytest.mark.deep
 def test_cause_outlasts_a_run_that_cannot_compare_until_a_comparison_passes():
     lab = held()
     lab.readable = False
@@ -143,6 +151,7 @@ def test_cause_outlasts_a_run_that_cannot_compare_until_a_comparison_passes():
     assert "shop/driver" not in lab.explain(run)
 
 
+@pytest.mark.deep
 def test_cause_outlasts_a_run_that_is_refused():
     lab = held()
     lab.stop_run()

@@ -80,7 +80,17 @@ def assert_crash_holds(site, **arguments) -> None:
     assert permit_edits.status(site)["workloads"]["owed"] == ["Deployment shop/app"]
 
 
-@pytest.mark.parametrize("between", [nothing, the_same_run_again, a_named_machine, a_repair, a_health_check, a_stop])
+@pytest.mark.parametrize(
+    "between",
+    [
+        pytest.param(nothing, marks=pytest.mark.deep),
+        the_same_run_again,
+        a_named_machine,
+        a_repair,
+        a_health_check,
+        a_stop,
+    ],
+)
 def test_application_that_breaks_after_the_control_plane_holds_the_workers(site, between):
     roll_out(site, scope="control-plane")
     began_at = permit_edits.status(site)["workloads"]["readAt"]

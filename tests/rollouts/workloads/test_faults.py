@@ -61,7 +61,9 @@ def baseline(lab):
 # A person's run
 
 
-@pytest.mark.parametrize("commit", ["revert", "commit"], ids=["revert", "correction"])
+@pytest.mark.parametrize(
+    "commit", ["revert", pytest.param("commit", marks=pytest.mark.deep)], ids=["revert", "correction"]
+)
 def test_person_replaces_a_whole_pool_again_although_its_old_machine_set_is_gone(commit):
     lab, app = held_after("w-2", "w")
     assert sum(each.deployment is lab.pool("w") for each in lab.records_of_kind("MachineSet")) == 1
@@ -184,7 +186,7 @@ def test_baseline_of_an_earlier_format_counts_every_machine_as_old():
 # An automatic run
 
 
-@pytest.mark.parametrize("config", ["1", "unrelated"], ids=["revert", "bot"])
+@pytest.mark.parametrize("config", [pytest.param("1", marks=pytest.mark.deep), "unrelated"], ids=["revert", "bot"])
 def test_automatic_run_replaces_no_healthy_machine_and_makes_way_for_the_printed_command(config):
     with unattended() as (site, app):
         break_after_the_control_plane(site, app)
@@ -265,6 +267,7 @@ def test_no_revert_is_advised_once_the_pool_has_a_further_commit():
     assert "revert" not in lab.advice()
 
 
+@pytest.mark.deep
 def test_commit_to_another_pool_leaves_the_advice_to_revert():
     lab, _ = held_after("w-1", "cp", "w")
     lab.stop_run()

@@ -27,6 +27,7 @@ def test_test_that_passes_on_no_node_is_named_until_it_is_accepted():
     lab.rerun().succeeded()
 
 
+@pytest.mark.deep
 def test_test_that_passes_on_no_node_is_not_named_once_nothing_is_to_be_replaced():
     lab = Stack("w", workers={"w": 2})
     lab.apps.fail_test("dns", everywhere)
@@ -37,6 +38,7 @@ def test_test_that_passes_on_no_node_is_not_named_once_nothing_is_to_be_replaced
     assert "dns" not in lab.advice() + preview(lab)
 
 
+@pytest.mark.deep
 def test_status_after_a_revert_names_the_machines_that_a_run_replaces_again():
     lab, _ = held_after("w-2", "w")
     lab.stop_run()
@@ -45,7 +47,7 @@ def test_status_after_a_revert_names_the_machines_that_a_run_replaces_again():
     assert "replaces w-3, w-4 with the present spec although a workload is broken" in status(lab)
 
 
-@pytest.mark.parametrize("upgraded", [("cp",), ("cp", "w")])
+@pytest.mark.parametrize("upgraded", [("cp",), pytest.param(("cp", "w"), marks=pytest.mark.deep)])
 def test_revert_of_the_version_is_advised_if_the_upgrade_blocks_the_workers_revert(upgraded):
     lab, app = held_after("w-2", "w")
     lab.stop_run()

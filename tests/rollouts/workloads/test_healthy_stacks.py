@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from guards.simulator.timing import METAL
-from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, deep
+from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack
 from tests.support.workload_cluster import CONTROL_PLANE, HOSTNAME, SERVER, everywhere
 
 pytestmark = pytest.mark.thorough
@@ -116,7 +116,7 @@ def finishes(*blemishes, budget=1):
     return lab
 
 
-@pytest.mark.parametrize("budget", [deep(1), 2])
+@pytest.mark.parametrize("budget", [pytest.param(1, marks=pytest.mark.deep), 2])
 def test_stack_with_every_blemish_finishes(budget):
     lab = finishes(*BLEMISHES.values(), budget=budget)
     first, second = (lab.removed_at(name) for name in lab.removed[3:5])
@@ -137,7 +137,7 @@ def test_rook_leftover_needs_no_namesake_but_an_osd_holds(app, suffix, removed):
     assert len(lab.removed) == removed
 
 
-@pytest.mark.parametrize("is_waiting", [False, True])
+@pytest.mark.parametrize("is_waiting", [pytest.param(False, marks=pytest.mark.deep), True])
 def test_all_pods_are_listed_at_most_once_for_each_permit_and_once_at_the_end(is_waiting):
     lab = Stack("cp", "w", timings=METAL, workers={"w": 2})
     lab.apps.add("Deployment", "web", replicas=2)

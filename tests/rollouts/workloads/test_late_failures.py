@@ -141,8 +141,17 @@ def test_static_pod_that_disappears_holds():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
-@pytest.mark.parametrize(("pool", "order"), [("cp", ""), ("w", "Oldest"), ("w", "Newest")])
-@pytest.mark.parametrize("both", [True, False])
+@pytest.mark.parametrize(
+    ("both", "pool", "order"),
+    [
+        (True, "cp", ""),
+        (True, "w", "Oldest"),
+        pytest.param(True, "w", "Newest", marks=pytest.mark.deep),
+        pytest.param(False, "cp", "", marks=pytest.mark.deep),
+        pytest.param(False, "w", "Oldest", marks=pytest.mark.deep),
+        (False, "w", "Newest"),
+    ],
+)
 def test_revert_replaces_both_successors_against_their_original_baselines(pool, order, both):
     lab = broken(pool, order)
     if not both:

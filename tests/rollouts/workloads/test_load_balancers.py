@@ -54,6 +54,7 @@ def test_removing_the_label_lets_one_more_machine_go():
     lab.assert_held(["w-1", "w-2"], f"kubectl label node w-4 {LABEL}-")
 
 
+@pytest.mark.deep
 def test_explain_still_offers_to_remove_the_label_once_no_run_is_active():
     lab = held()
     lab.stop_run()

@@ -10,7 +10,7 @@ from guards.simulator import faults
 from guards.simulator.timing import METAL
 from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.unattended.recipes import cli
-from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, Unattended, deep
+from tests.rollouts.workloads.stacks import HOUR, MINUTE, SLOW, Stack, Unattended
 from tests.support.simulator import permit_edits
 from tests.support.workload_cluster import CONTROL_PLANE, everywhere, is_upgraded, nowhere
 
@@ -83,7 +83,7 @@ def test_test_that_works_nowhere_holds_the_first_machine_until_the_printed_waive
     lab.rerun(waive=waiver(*waived)).succeeded()
 
 
-@pytest.mark.parametrize("stuck_after", ["2m", "30m"])
+@pytest.mark.parametrize("stuck_after", ["2m", pytest.param("30m", marks=pytest.mark.deep)])
 def test_explain_leads_with_every_test_that_works_nowhere(stuck_after):
     site = Unattended(workers={"w": 2}, stuckAfter=stuck_after)
     lack_certificates(site)
@@ -185,6 +185,7 @@ def test_old_node_that_stops_passing_holds_the_others_until_it_is_accepted():
     lab.rerun().succeeded()
 
 
+@pytest.mark.deep
 def test_explain_after_a_stop_names_the_test_that_an_old_node_owes():
     lab = breaks_after_the_first_machine("cp-2")
     lab.stop_run()
@@ -305,8 +306,16 @@ def flap(lab, test, where, period, bad_seconds):
     lab.apps.fails = fails
 
 
-@pytest.mark.parametrize(("period", "bad_seconds"), [(21, 11), (600, 180), deep(240, 190), deep(1800, 120)])
-@pytest.mark.parametrize("pools", [deep(("w",)), ("cp", "w")])
+@pytest.mark.parametrize(
+    ("period", "bad_seconds"),
+    [
+        (21, 11),
+        (600, 180),
+        pytest.param(240, 190, marks=pytest.mark.deep),
+        pytest.param(1800, 120, marks=pytest.mark.deep),
+    ],
+)
+@pytest.mark.parametrize("pools", [pytest.param(("w",), marks=pytest.mark.deep), ("cp", "w")])
 def test_test_that_flaps_on_all_nodes_holds_nothing(period, bad_seconds, pools):
     lab = Stack(*pools, workers={"w": 2}, timings=METAL)
     flap(lab, "resolver", everywhere, period, bad_seconds)
@@ -336,7 +345,9 @@ def test_flapping_on_the_old_nodes_excuses_no_successor_that_never_passes():
     lab.assert_held(["w-1"], waiver("resolver"))
 
 
-@pytest.mark.parametrize(("period", "bad_seconds"), [(600, 180), (90, 15), deep(240, 190)])
+@pytest.mark.parametrize(
+    ("period", "bad_seconds"), [(600, 180), (90, 15), pytest.param(240, 190, marks=pytest.mark.deep)]
+)
 def test_successor_that_relapses_holds_and_pages_until_it_is_reverted(period, bad_seconds):
     lab = Stack("w", workers={"w": 4}, timings=SLOW)
     flap(lab, "peers", is_upgraded, period, bad_seconds)

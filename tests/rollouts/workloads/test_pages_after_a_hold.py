@@ -26,8 +26,8 @@ def held(pool, seconds):
     return site
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("held_for", [40 * 60, 2 * HOUR])
+@pytest.mark.parametrize("pool", [pytest.param("cp", marks=pytest.mark.deep), "w"])
+@pytest.mark.parametrize("held_for", [40 * 60, pytest.param(2 * HOUR, marks=pytest.mark.deep)])
 def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
     site = held(pool, held_for)
     site.plan(f"{pool}-5", boot=20 * 60)
@@ -44,7 +44,7 @@ def test_healthy_revert_on_slow_hosts_pages_nobody(pool, held_for):
     site.end_processes()
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
+@pytest.mark.parametrize("pool", ["cp", pytest.param("w", marks=pytest.mark.deep)])
 def test_workload_that_works_again_pages_nobody(pool):
     site = held(pool, 2 * HOUR)
     told = len(site.messages)
@@ -55,6 +55,7 @@ def test_workload_that_works_again_pages_nobody(pool):
     site.end_processes()
 
 
+@pytest.mark.deep
 def test_failed_read_that_has_ended_pages_no_second_time():
     site = Site(preconditions="workloads")
     site.readable = False
@@ -80,6 +81,7 @@ def test_comparison_that_never_comes_after_a_hold_pages_again():
     site.end_processes()
 
 
+@pytest.mark.deep
 def test_revert_whose_successor_is_broken_too_pages_again():
     site = held("cp", 2 * HOUR)
     site.crashing.add("cp-5")

@@ -6,7 +6,7 @@ import pytest
 
 from guards.simulator import faults
 from guards.simulator.timing import METAL
-from tests.rollouts.workloads.stacks import HOUR, MINUTE, Stack, deep
+from tests.rollouts.workloads.stacks import HOUR, MINUTE, Stack
 from tests.support.workload_cluster import CONTROL_PLANE, is_upgraded, on_upgraded_nodes
 
 pytestmark = pytest.mark.thorough
@@ -31,7 +31,7 @@ def has_reached_a_new_node(workload):
     return lambda: any(pod.host and pod.host.is_upgraded for pod in workload.pods)
 
 
-@pytest.mark.parametrize("pools", [("cp", "w"), deep(("w",))])
+@pytest.mark.parametrize("pools", [("cp", "w"), pytest.param(("w",), marks=pytest.mark.deep)])
 def test_kernel_that_breaks_vxlan_costs_one_machine(pools):
     lab = upgraded(*pools)
     lab.apps.is_cut_off = is_upgraded
@@ -42,7 +42,11 @@ def test_kernel_that_breaks_vxlan_costs_one_machine(pools):
 
 @pytest.mark.parametrize(
     ("test", "pools", "cause"),
-    [("resolver", ("cp", "w"), "resolver"), ("kubelet", ("cp", "w"), "kubelet"), ("clock", ("w",), "clock")],
+    [
+        ("resolver", ("cp", "w"), "resolver"),
+        pytest.param("kubelet", ("cp", "w"), "kubelet", marks=pytest.mark.deep),
+        pytest.param("clock", ("w",), "clock", marks=pytest.mark.deep),
+    ],
 )
 def test_dns_forwarder_certificate_or_clock_costs_one_machine_and_the_page_names_it(test, pools, cause):
     lab = upgraded(*pools)
@@ -74,7 +78,9 @@ def test_new_token_issuer_that_crashes_pods_on_other_nodes_costs_one_machine():
     assert "Deployment shop/web" in lab.advice()
 
 
-@pytest.mark.parametrize("replicas", [deep(1), 2, deep(5)])
+@pytest.mark.parametrize(
+    "replicas", [pytest.param(1, marks=pytest.mark.deep), 2, pytest.param(5, marks=pytest.mark.deep)]
+)
 def test_application_that_is_killed_after_a_minute_costs_at_most_two_more_machines(replicas):
     lab = upgraded("w")
     java = lab.apps.add("Deployment", "java", replicas=replicas)

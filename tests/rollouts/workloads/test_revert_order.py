@@ -42,7 +42,7 @@ class Database(WithWorkloads, WithAnOperator):
 @pytest.mark.parametrize(
     ("pools", "order", "broken", "expected"),
     [
-        ("wx", "w,x", "x-3", ["x-3", "w-3", "w-4"]),
+        pytest.param("wx", "w,x", "x-3", ["x-3", "w-3", "w-4"], marks=pytest.mark.deep),
         ("wx", "x,w", "w-3", ["w-3", "x-3", "x-4"]),
         ("wxy", "w,x,y", "y-3", ["y-3", "w-3", "w-4", "x-3", "x-4"]),
     ],

@@ -4,12 +4,11 @@ import pytest
 
 from guards.kube.errors import Unreachable
 from guards.simulator import faults
-from tests.rollouts.workloads.stacks import HOUR, MINUTE, Stack, Unattended, deep
+from tests.rollouts.workloads.stacks import HOUR, MINUTE, Stack, Unattended
 from tests.support.workload_cluster import HOSTNAME, POOL, on_upgraded_nodes
 
 pytestmark = pytest.mark.thorough
 
-KINDS = ["Deployment", "StatefulSet", "DaemonSet"]
 BOOT = 5 * MINUTE
 """How long the first successor takes. What happens until then precedes the second permit."""
 A_WHILE = BOOT + 4 * MINUTE
@@ -50,8 +49,17 @@ def of_revision(number):
 # What holds
 
 
-@each_failure
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    ("kind", "life"),
+    [
+        pytest.param("Deployment", DEAD, id="Deployment-dead", marks=pytest.mark.deep),
+        pytest.param("Deployment", FLAPPING, id="Deployment-flapping"),
+        pytest.param("StatefulSet", DEAD, id="StatefulSet-dead"),
+        pytest.param("StatefulSet", FLAPPING, id="StatefulSet-flapping", marks=pytest.mark.deep),
+        pytest.param("DaemonSet", DEAD, id="DaemonSet-dead"),
+        pytest.param("DaemonSet", FLAPPING, id="DaemonSet-flapping", marks=pytest.mark.deep),
+    ],
+)
 def test_workload_that_breaks_holds_the_next_machine(kind, life):
     lab, _ = held(kind, life)
     assert f"{kind} shop/app" in lab.advice()
@@ -121,7 +129,7 @@ def test_daemon_set_that_always_restarted_holds_if_it_gets_much_worse_on_new_nod
 # How long it lasts
 
 
-@each_failure
+@pytest.mark.parametrize("life", [pytest.param(DEAD, marks=pytest.mark.deep), FLAPPING], ids=["dead", "flapping"])
 def test_hold_lasts_across_a_stop_and_a_new_commit(life):
     lab, _ = held(life=life)
     lab.rerun(3 * MINUTE)
@@ -130,8 +138,15 @@ def test_hold_lasts_across_a_stop_and_a_new_commit(life):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@each_failure
-@pytest.mark.parametrize("lost_at", [11, BOOT + 2 * MINUTE])
+@pytest.mark.parametrize(
+    ("lost_at", "life"),
+    [
+        pytest.param(11, DEAD, id="11-dead", marks=pytest.mark.deep),
+        pytest.param(11, FLAPPING, id="11-flapping"),
+        pytest.param(BOOT + 2 * MINUTE, DEAD, id="420-dead"),
+        pytest.param(BOOT + 2 * MINUTE, FLAPPING, id="420-flapping", marks=pytest.mark.deep),
+    ],
+)
 def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab, _ = broken(life=life)
     meanwhile(lab, lost_at, lab.kill_pod)
@@ -139,7 +154,7 @@ def test_hold_lasts_across_a_lost_pod(life, lost_at):
     lab.assert_held(["w-1"], "shop/app")
 
 
-@each_failure
+@pytest.mark.parametrize("life", [pytest.param(DEAD, marks=pytest.mark.deep), FLAPPING], ids=["dead", "flapping"])
 def test_workload_that_breaks_between_two_runs_holds_the_second(life):
     lab, app = bystander()
     lab.run(MINUTE)
@@ -188,7 +203,7 @@ def held_at_the_end(life):
     return lab
 
 
-@each_failure
+@pytest.mark.parametrize("life", [pytest.param(DEAD, marks=pytest.mark.deep), FLAPPING], ids=["dead", "flapping"])
 def test_fault_at_the_last_machine_holds_the_success_until_it_is_skipped(life):
     lab = held_at_the_end(life)
     lab.skip_as_advised()
@@ -294,8 +309,17 @@ def test_new_workload_holds_nothing(works_for):
 # Pod templates
 
 
-@each_failure
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    ("kind", "life"),
+    [
+        pytest.param("Deployment", DEAD, id="Deployment-dead"),
+        pytest.param("Deployment", FLAPPING, id="Deployment-flapping", marks=pytest.mark.deep),
+        pytest.param("StatefulSet", DEAD, id="StatefulSet-dead", marks=pytest.mark.deep),
+        pytest.param("StatefulSet", FLAPPING, id="StatefulSet-flapping"),
+        pytest.param("DaemonSet", DEAD, id="DaemonSet-dead"),
+        pytest.param("DaemonSet", FLAPPING, id="DaemonSet-flapping", marks=pytest.mark.deep),
+    ],
+)
 def test_workload_that_worked_until_its_template_changed_holds_nothing(kind, life):
     lab, app = bystander(kind, recreates=kind == "Deployment")
     app.crash(life, of_revision(2))
@@ -312,9 +336,16 @@ def test_excuse_lasts_across_a_stop():
     lab.rerun().succeeded()
 
 
-@each_failure
-@pytest.mark.parametrize("at", [3 * MINUTE, BOOT + 2 * MINUTE], ids=["before-the-hold", "during-the-hold"])
-@pytest.mark.parametrize("kind", ["Deployment", deep("DaemonSet")])
+@pytest.mark.parametrize(
+    ("at", "life"),
+    [
+        pytest.param(3 * MINUTE, DEAD, id="before-the-hold-dead"),
+        pytest.param(3 * MINUTE, FLAPPING, id="before-the-hold-flapping", marks=pytest.mark.deep),
+        pytest.param(BOOT + 2 * MINUTE, DEAD, id="during-the-hold-dead", marks=pytest.mark.deep),
+        pytest.param(BOOT + 2 * MINUTE, FLAPPING, id="during-the-hold-flapping"),
+    ],
+)
+@pytest.mark.parametrize("kind", ["Deployment", pytest.param("DaemonSet", marks=pytest.mark.deep)])
 def test_rollout_restart_lifts_no_hold(kind, at, life):
     lab, app = broken(kind, life)
     meanwhile(lab, at, app.rollout_restart)
@@ -365,7 +396,7 @@ def test_new_template_that_worked_excuses_no_later_break():
     lab.assert_held(["w-1", "w-2"], "shop/app")
 
 
-@each_failure
+@pytest.mark.parametrize("life", [pytest.param(DEAD, marks=pytest.mark.deep), FLAPPING], ids=["dead", "flapping"])
 def test_new_template_that_cures_the_workload_ends_the_hold(life):
     lab, app = bystander()
     meanwhile(lab, 10, app.crash, life, of_revision(1))
@@ -377,7 +408,7 @@ def test_new_template_that_cures_the_workload_ends_the_hold(life):
 # Ways out
 
 
-@pytest.mark.parametrize("waiver", ["workload/shop/app", "workload/shop/*"])
+@pytest.mark.parametrize("waiver", ["workload/shop/app", pytest.param("workload/shop/*", marks=pytest.mark.deep)])
 def test_waiver_ends_the_hold(waiver):
     lab, _ = held()
     assert "workload/shop/app" in lab.advice()
@@ -386,7 +417,7 @@ def test_waiver_ends_the_hold(waiver):
     lab.rerun(waive=waiver).succeeded()
 
 
-@each_failure
+@pytest.mark.parametrize("life", [DEAD, pytest.param(FLAPPING, marks=pytest.mark.deep)], ids=["dead", "flapping"])
 def test_printed_skip_accepts_the_workload_for_the_whole_rollout(life):
     lab, _ = held(life=life, workers=3)
     lab.skip_as_advised()
@@ -427,8 +458,17 @@ def heal_without_upgraded_nodes(lab, app):
     lab.schedule_when(lambda: not any(host.is_upgraded for host in lab.apps.nodes), app.heal)
 
 
-@pytest.mark.parametrize("pool", ["cp", "w"])
-@pytest.mark.parametrize("count", [1, deep(2), 3])
+@pytest.mark.parametrize(
+    ("count", "pool"),
+    [
+        pytest.param(1, "cp", marks=pytest.mark.deep),
+        (1, "w"),
+        pytest.param(2, "cp", marks=pytest.mark.deep),
+        pytest.param(2, "w", marks=pytest.mark.deep),
+        (3, "cp"),
+        pytest.param(3, "w", marks=pytest.mark.deep),
+    ],
+)
 def test_revert_finishes_however_many_machines_were_replaced(pool, count):
     lab, app = bystander(pools=(pool,), workers=3)
     lab.plan("w-4", boot=3)
