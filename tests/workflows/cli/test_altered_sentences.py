@@ -175,6 +175,7 @@ SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     stopped_after_a_failure: {"nothing"},
 }
 """Each situation, with the losses of the remedies that `explain` must offer in it."""
+MAIN_SITUATIONS = (two_workers_down, member_down, lost_quorum)
 
 
 @contextmanager
@@ -217,7 +218,14 @@ def assert_accepted(command: str) -> None:
     found.make_context("", words)
 
 
-@pytest.mark.parametrize("prepare", SITUATIONS, ids=lambda each: each.__name__)
+@pytest.mark.parametrize(
+    "prepare",
+    [
+        *MAIN_SITUATIONS,
+        *(pytest.param(each, marks=pytest.mark.deep) for each in SITUATIONS if each not in MAIN_SITUATIONS),
+    ],
+    ids=lambda each: each.__name__,
+)
 def test_altered_sentences_change_no_command_warning_or_json(prepare: Callable[[Enforced], None]) -> None:
     with played(prepare) as lab:
         expected, text = behaviour(lab), lab.cli("explain").stdout
@@ -232,6 +240,7 @@ def test_altered_sentences_change_no_command_warning_or_json(prepare: Callable[[
             assert_accepted(command)
 
 
+@pytest.mark.deep
 def test_a_parser_of_our_sentences_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     def by_its_ending(run: Run) -> SuspendedFor | None:
         return SuspendedFor.CHECK if run.suspension and run.suspension.reason.endswith("[check]") else None
@@ -243,6 +252,7 @@ def test_a_parser_of_our_sentences_is_noticed(monkeypatch: pytest.MonkeyPatch) -
         assert '"suspendedFor": null' in differences(expected, behaviour(lab))
 
 
+@pytest.mark.deep
 def test_a_parser_of_our_commands_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     def by_its_words(remedy: Remedy) -> AdvisedRun | None:
         return remedy.run if "submit" in remedy.command.split() and "--re" not in remedy.command else None

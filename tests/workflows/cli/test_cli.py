@@ -175,7 +175,7 @@ def test_rehearse_lists_its_scenarios(run: Run) -> None:
     assert run("rehearse", "-o", "name").stdout.split() == names
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_exits_with_the_simulated_runs_exit_code(run: Run) -> None:
     result = run("rehearse", "second-failure", "-o", "json")
     assert result.exit_code == 3

@@ -93,6 +93,7 @@ def test_doctor_reports_no_problem_if_the_configured_hooks_are_installed(run: Ru
     ]
 
 
+@pytest.mark.deep
 def test_doctor_notices_a_changed_container_hook(run: Run, cluster: Installation, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     site["hooks"]["afterRollout"] = [NOTIFY | {"retries": 0}]

@@ -16,6 +16,7 @@ from workflows.site import load
 
 pytestmark = pytest.mark.thorough
 
+DOCTOR = f"doctor --site {ROOT}/tests/support/defaults/rollout.yaml"
 SESSION = """
 import os
 os.supports_dir_fd.clear()  # as on Windows, where shutil therefore needs no O_NONBLOCK
@@ -51,11 +52,21 @@ def cluster() -> Iterator[Installation]:
     installed.close()
 
 
-def test_commands_need_no_linux_only_call(cluster: Installation, tmp_path: Path) -> None:
-    commands = ("init", "export", "verify overlay", "plan", "status", "runs", "rehearse healthy")
+@pytest.mark.parametrize(
+    "commands",
+    [
+        pytest.param(("init", "export", "verify overlay"), id="setup"),
+        pytest.param(
+            ("init", "export", "plan", "status", "runs", "rehearse healthy", DOCTOR),
+            id="operation",
+            marks=pytest.mark.deep,
+        ),
+    ],
+)
+def test_commands_need_no_linux_only_call(cluster: Installation, tmp_path: Path, commands: tuple[str, ...]) -> None:
     environment = {"PYTHONPATH": str(ROOT), "KUBECONFIG": str(kubeconfig(tmp_path / "config", cluster.url))}
     done = subprocess.run(
-        [sys.executable, "-c", SESSION, *commands, f"doctor --site {ROOT}/tests/support/defaults/rollout.yaml"],
+        [sys.executable, "-c", SESSION, *commands],
         cwd=tmp_path,
         env=environment | {"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"},
         capture_output=True,

@@ -30,6 +30,8 @@ SPEAKS = (
     "approve", "schema", "schema status", "doctor", "doctor -o json", "connect --print", "drill",
 )  # fmt: skip
 """Commands that write to stdout."""
+MAIN_LINES = ("--help", "submit", "status", "status -o json")
+LINES = [*MAIN_LINES, *(pytest.param(line, marks=pytest.mark.deep) for line in SPEAKS if line not in MAIN_LINES)]
 LOOKS = ("plan", "status", "watch", "explain", "runs", "stop", "doctor", "brake", "release", "report")
 """The CLI commands whose tests need a simulated cluster with an existing Workflow."""
 
@@ -87,7 +89,7 @@ def test_stdout_failure_tests_cover_every_command_except_those_that_set_up() -> 
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("line", SPEAKS)
+@pytest.mark.parametrize("line", LINES)
 def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run, line: str) -> None:
     with open("/dev/full", "w") as full:
         code, said = ended(line, full)
@@ -95,7 +97,7 @@ def test_stdout_on_a_full_disk_prints_an_error_and_exits_with_code_1(ended: Run,
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("line", SPEAKS)
+@pytest.mark.parametrize("line", LINES)
 def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, closed_pipe: IO[str], line: str) -> None:
     code, said = ended(line, closed_pipe)
     assert code == 141
@@ -103,7 +105,7 @@ def test_closed_stdout_pipe_exits_with_code_141_without_an_error(ended: Run, clo
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("line", SPEAKS)
+@pytest.mark.parametrize("line", LINES)
 def test_ctrl_c_during_first_output_exits_with_code_130(ended: Run, monkeypatch: pytest.MonkeyPatch, line: str) -> None:
     write = streams._CheckedFile.write
 

@@ -216,10 +216,14 @@ HEALTHY = {
     "default": hook("print(rack, successor)", "rack: str = 'a', successor: str = ''"),
     "returns-false": hook("return False"),
 }
+MAIN_HEALTHY = ("libraries", "optional", "own-image", "default")
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", HEALTHY)
+@pytest.mark.parametrize(
+    "name",
+    [*MAIN_HEALTHY, *(pytest.param(each, marks=pytest.mark.deep) for each in HEALTHY if each not in MAIN_HEALTHY)],
+)
 def test_export_accepts_a_hook_that_can_work(tmp_path: Path, name: str) -> None:
     assert export(
         written(tmp_path, {"beforeMachine": [MINE]}, HEALTHY[name], tryHooks=True), tmp_path, check=True

@@ -103,6 +103,7 @@ def test_cli_prints_approve_command_only_once_while_following_a_run_that_awaits_
     assert [" approve " in line for line in told] == [True]
 
 
+@pytest.mark.deep
 def test_plan_and_rehearse_include_soak_time_and_approvals(lab: Enforced, folder: Path) -> None:
     site = yaml.safe_load((ROOT / "tests/support/defaults/rollout.yaml").read_text())
     site |= {"enforce": True, "soak": "2m", "approval": {"afterFirstMachine": True, "beforeWorkers": True}}

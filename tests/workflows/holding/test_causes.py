@@ -32,9 +32,18 @@ CAUSES = {
     "policy of an earlier release": ("kubeadm", earlier_policy),
     "policy that exempts workers": ("talos", policy_for(exempt={"machineDeployments": ["homelab-workers"]})),
 }
+MAIN_CAUSES = (
+    "new prerelease",
+    "one member without the hook",
+    "no policy",
+    "policy of another cluster",
+    "policy that exempts workers",
+)
 
 
-@pytest.mark.parametrize("cause", CAUSES)
+@pytest.mark.parametrize(
+    "cause", [*MAIN_CAUSES, *(pytest.param(each, marks=pytest.mark.deep) for each in CAUSES if each not in MAIN_CAUSES)]
+)
 def test_status_says_gate_down_and_plan_fails(run, installed, cause):
     provider, edit = CAUSES[cause]
     cluster = installed(provider, **KUBEADM if provider == "kubeadm" else {})

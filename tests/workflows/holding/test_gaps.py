@@ -107,10 +107,12 @@ def test_fault_is_reported_before_anything_changes(run, installed, case):
     ("provider", "account"),
     [
         ("talos", "cacppt-system/default"),
-        ("talos-community", "cacppt-system/default"),
+        pytest.param("talos-community", "cacppt-system/default", marks=pytest.mark.deep),
         ("talos-community", "capi-providers/renamed"),
         ("kubeadm", "capi-providers/renamed"),
-        ("kubeadm", "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager"),
+        pytest.param(
+            "kubeadm", "capi-kubeadm-control-plane-system/capi-kubeadm-control-plane-manager", marks=pytest.mark.deep
+        ),
     ],
 )
 def test_without_a_provider_in_the_config_each_supported_one_is_held(run, installed, provider, account):
@@ -163,7 +165,8 @@ def without_binding(cluster):
 
 
 @pytest.mark.parametrize(
-    ("edit", "failed"), [(None, set()), (without_binding, {"gate"}), (release("0.5.12"), {"gate"})]
+    ("edit", "failed"),
+    [(None, set()), (without_binding, {"gate"}), pytest.param(release("0.5.12"), {"gate"}, marks=pytest.mark.deep)],
 )
 def test_drill_from_python_has_the_rows_of_the_command(run, installed, monkeypatch, edit, failed):
     cluster = installed("talos")

@@ -37,8 +37,15 @@ def rows(run, *checks):
     return chosen
 
 
-@pytest.mark.parametrize("provider", LINES)
-@pytest.mark.parametrize("is_named", [True, False])
+@pytest.mark.parametrize(
+    ("is_named", "provider"),
+    [
+        (True, "talos"),
+        (False, "talos-community"),
+        pytest.param(True, "talos-community", marks=pytest.mark.deep),
+        pytest.param(False, "talos", marks=pytest.mark.deep),
+    ],
+)
 def test_an_upgrade_of_the_provider_needs_no_edit_and_no_export(run, upgraded, provider, is_named):
     upgraded(provider, **{"controlPlaneProvider": provider} if is_named else {})
     checked = rows(run, "clusters", "talos-providers", "gate-provider")
@@ -79,8 +86,8 @@ def test_no_command_advises_a_provider_while_both_have_left_their_finalizers(run
 @pytest.mark.parametrize(
     ("provider", "version", "result"),
     [
-        ("talos", "0.6.1", "unknown"),
-        ("talos", "0.7.0", "bad"),
+        pytest.param("talos", "0.6.1", "unknown", marks=pytest.mark.deep),
+        pytest.param("talos", "0.7.0", "bad", marks=pytest.mark.deep),
         ("talos", "0.13.0", "bad"),
         ("talos-community", "0.14.0", "unknown"),
     ],

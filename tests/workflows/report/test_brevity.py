@@ -94,7 +94,7 @@ def test_verdict_of_an_earlier_release_is_the_one_that_its_exit_handler_wrote() 
     assert report(workflow).run.sentence == get_output(report_nodes(workflow)[-1], "summary") == BOTH_SCOPES
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verdict_of_a_rehearsal_covers_every_scope() -> None:
     result = CliRunner().invoke(app, ["rehearse", "healthy", "-o", "json"])
     assert json.loads(result.stdout)["sentence"] == BOTH_SCOPES
@@ -126,7 +126,7 @@ def test_a_removal_without_a_permit_is_shown_although_it_cost_no_time(healthy: R
     assert f"00:00  {mark.what}" in render_text(healthy.model_copy(update={"marks": (*healthy.marks, mark)}))
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_soak_times_and_slow_hooks_are_summed_apart() -> None:
     lab = homelab()
     lab.seconds_of[BEFORE] = 150

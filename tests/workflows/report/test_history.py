@@ -82,7 +82,7 @@ def rolled(tmp_path_factory: pytest.TempPathFactory) -> Workflow:
     return stored(finish(rolling(), tmp_path_factory.mktemp("rolled")))
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_count_of_replaced_machines_includes_one_that_was_replaced_before_the_runs_first_poll(
     tmp_path: Path,
 ) -> None:
@@ -105,7 +105,7 @@ def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_even
     assert counts(simulation) == {3}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_number_of_replaced_machines_stays_correct_when_the_event_log_overflows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -115,7 +115,7 @@ def test_number_of_replaced_machines_stays_correct_when_the_event_log_overflows(
     assert counts(simulation) == {3}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_data_does_not_depend_on_the_wording_of_log_lines(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -218,7 +218,7 @@ def test_report_does_not_pair_a_deleted_machine_with_a_new_one_across_a_gap_in_t
     assert found == [("a-1", "a-1", MachineState.UNSEEN), ("a-9", "a-19", MachineState.STARTING)]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_extra_machine_of_a_stalled_rollout_succeeds_the_first_removed_one(tmp_path):
     simulation = Person(seed=3, cluster="homelab", workers={WORKERS: 3}, enforce=True)
     simulation.admission.has_binding = False

@@ -39,7 +39,14 @@ def report(simulation: Person, name: str = "") -> Report:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("scenario", ["healthy", "second-failure", "stuck-drain", "thirteen", "blind"])
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "healthy",
+        "second-failure",
+        *(pytest.param(name, marks=pytest.mark.deep) for name in ("stuck-drain", "thirteen", "blind")),
+    ],
+)
 def test_text_and_markdown_reports_match_golden_file(scenario: str, tmp_path: Path) -> None:
     found = report(ended(scenario, tmp_path))
     text = "\n".join([*render_text(found), "", "markdown:", *render_markdown(found), ""])

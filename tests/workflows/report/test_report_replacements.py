@@ -23,7 +23,7 @@ RECORD = Replacement(
 )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_time(tmp_path: Path) -> None:
     found = later(stored(finish(rolling(enforce=True), tmp_path, enforce="true", canary='{"": {"soak": "5m"}}')))
     assert [(each.name, each.successor) for each in found.replacements] == [

@@ -58,7 +58,7 @@ def test_hook_that_fails_after_the_last_machine_shows_its_log_to_the_operator_al
         assert SECRET not in published
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_outdated_machines_are_counted_once_cluster_api_has_marked_them() -> None:
     statuses = []
     with patch.object(ProgressLog, "new_entries", lambda _, status: statuses.append(status) or []):
@@ -94,7 +94,7 @@ def test_failing_check_is_printed_once_with_the_next_command() -> None:
     assert command.strip() == "capi-rollout explain --cluster homelab"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_approval_is_printed_once_it_is_due_with_its_command() -> None:
     homelab = Watched(canary=json.dumps({"": {"beforeWorkers": True}}))
     homelab.cluster.after(2400, lambda: homelab.cluster.runs[-1].approve())
@@ -105,14 +105,14 @@ def test_approval_is_printed_once_it_is_due_with_its_command() -> None:
     assert text.index("(3 of 3 in cp)") < text.index(wait)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_closed_window_is_printed_once() -> None:
     wait, command = long_wait(Watched("workers", windows="00:20 6h").submit_and_watch().text)
     assert wait.endswith("[window]")
     assert command.strip() == "capi-rollout explain --cluster homelab"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_blocked_drain_is_printed_once_with_its_cause() -> None:
     homelab = Watched("workers")
     machine = homelab.cluster.machine("workers-1")

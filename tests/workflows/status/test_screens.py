@@ -78,6 +78,7 @@ SITUATIONS: dict[str, Callable[[], Simulation]] = {
     "no-image": lambda: with_run("healthy", 3, run("Running", node("preflight", "Pending", NO_IMAGE))),
     "silent-run": partial(left, "healthy", 10),
 }
+MAIN_SITUATIONS = ("at-rest", "unwatched", "drain", "breach", "paused", "refused", "queued", "no-image")
 
 
 def printed(now: Situation) -> str:
@@ -86,7 +87,13 @@ def printed(now: Situation) -> str:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", SITUATIONS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        *MAIN_SITUATIONS,
+        *(pytest.param(each, marks=pytest.mark.deep) for each in SITUATIONS if each not in MAIN_SITUATIONS),
+    ],
+)
 def test_status_screen_matches_golden_file_and_json_matches_schema(name: str) -> None:
     now = reader(SITUATIONS[name]()).poll()
     SCHEMA.validate(build_status(now).model_dump(mode="json", by_alias=True))
@@ -160,7 +167,9 @@ def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_t
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("width", [60, 80, 140])
+@pytest.mark.parametrize(
+    "width", [60, pytest.param(80, marks=pytest.mark.deep), pytest.param(140, marks=pytest.mark.deep)]
+)
 def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width: int) -> None:
     lines = list(render_status(build_status(reader(SITUATIONS["breach"]()).poll()), width))
     assert [line for line, _ in lines if len(line) > width and not line.startswith("      kubectl ")] == []

@@ -44,7 +44,7 @@ def write_site(folder: Path, **exempt: object) -> None:
     (folder / "rollout.yaml").write_text(yaml.safe_dump(site))
 
 
-@pytest.mark.parametrize("pool", KEYS)
+@pytest.mark.parametrize("pool", [pytest.param(CP, marks=pytest.mark.deep), SECOND])
 def test_status_explain_and_plan_do_not_report_an_exempt_pool_as_blocked_or_its_max_surge_as_wrong(
     lab: Enforced, run: Run, folder: Path, pool: str
 ) -> None:
@@ -112,7 +112,9 @@ def test_stop_command_does_not_claim_that_the_gate_blocks_an_exempt_control_plan
     assert "exempt" in text
 
 
-@pytest.mark.parametrize("key", [{"controlPlane": True}, {"machineDeployments": ["homelab-workers"]}])
+@pytest.mark.parametrize(
+    "key", [{"controlPlane": True}, pytest.param({"machineDeployments": ["homelab-workers"]}, marks=pytest.mark.deep)]
+)
 def test_rehearse_command_succeeds_for_an_exempt_pool_with_max_surge_1(
     run: Run, folder: Path, key: dict[str, object]
 ) -> None:

@@ -107,9 +107,16 @@ SITUATIONS: dict[str, tuple[Callable[[Enforced], None], str, str]] = {
         "annotate clusters.cluster.x-k8s.io homelab capi-rollout/hold-",
     ),
 }
+MAIN_SITUATIONS = ("no run", "deadlock", "budget", "hold")
 
 
-@pytest.mark.parametrize("name", SITUATIONS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        *MAIN_SITUATIONS,
+        *(pytest.param(each, marks=pytest.mark.deep) for each in SITUATIONS if each not in MAIN_SITUATIONS),
+    ],
+)
 def test_explain_leads_with_the_cause_and_keeps_lines_short_and_commands_apart(lab: Enforced, name: str) -> None:
     prepare, cause, phrase = SITUATIONS[name]
     prepare(lab)
@@ -133,9 +140,12 @@ HOLDS: dict[str, Callable[[Enforced], None]] = {
     "check": lambda lab: without_a_run(lab, checks=CHECKS),
     "unknown": lambda lab: without_a_run(lab, preconditions="references"),
 }
+MAIN_HOLDS = ("hook", "approval", "unknown")
 
 
-@pytest.mark.parametrize("rule", HOLDS)
+@pytest.mark.parametrize(
+    "rule", [*MAIN_HOLDS, *(pytest.param(each, marks=pytest.mark.deep) for each in HOLDS if each not in MAIN_HOLDS)]
+)
 def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforced, rule: str) -> None:
     HOLDS[rule](lab)
     text = lab.cli("explain").stdout
@@ -149,6 +159,7 @@ def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforc
     assert f"[{rule}]" in opened.stderr
 
 
+@pytest.mark.deep
 def test_explain_repeats_the_remedies_of_a_failed_run_although_a_new_run_would_have_work(
     lab: Enforced, tmp_path: Path
 ) -> None:
@@ -212,6 +223,7 @@ def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finish
     assert "machines are not Ready" in lab.cli("plan", "--max-concurrent-unavailable", "1").stdout
 
 
+@pytest.mark.deep
 def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Path) -> None:
     lab.commit(FIRST)
     lab.person.machine(f"{FIRST}-1").server_address = ""
@@ -239,7 +251,9 @@ def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_g
     assert "gate close --cluster homelab" in lab.cli("explain").stdout
 
 
-@pytest.mark.parametrize(("code", "state"), [("255", "has lost the pod"), ("1", "is ending")])
+@pytest.mark.parametrize(
+    ("code", "state"), [("255", "has lost the pod"), pytest.param("1", "is ending", marks=pytest.mark.deep)]
+)
 def test_explain_does_not_say_that_a_run_without_its_pod_continues(lab: Enforced, code: str, state: str) -> None:
     lab.commit(FIRST)
     supervise(lab, 30, lambda: True, canary=SOAK)

@@ -83,7 +83,7 @@ def disturb(lab: Enforced, rng: random.Random, folder: Path) -> None:
         finish(lab.person, folder, enforce="true", workersTimeout="15m", controlPlaneTimeout="15m")
 
 
-@pytest.mark.parametrize("seed", range(16))
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 16))])
 def test_explain_is_status_at_full_length_and_says_nothing_twice(lab: Enforced, tmp_path: Path, seed: int) -> None:
     disturb(lab, random.Random(seed), tmp_path)
 

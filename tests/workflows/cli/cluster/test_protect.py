@@ -110,10 +110,13 @@ CASES: dict[str, Change] = {
     "no admission policy rejected the probe": admits_the_probe,
     "set clusterApiUser: system:serviceaccount:programs:other": account("other"),
 }
+MAIN_CASES = ("capi-rollout-protect-scale.default differs from the export", "no admission policy rejected the probe")
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seen", CASES)
+@pytest.mark.parametrize(
+    "seen", [*MAIN_CASES, *(pytest.param(each, marks=pytest.mark.deep) for each in CASES if each not in MAIN_CASES)]
+)
 def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
     doctor: Run, cluster: Installation, seen: str
 ) -> None:
@@ -124,7 +127,7 @@ def test_doctor_detects_each_misconfiguration_of_the_pool_deletion_protection(
     assert seen in row, row
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
     doctor: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -138,7 +141,7 @@ def test_doctor_passes_but_suggests_protect_option_for_a_cluster_without_it(
     assert "protect: false" in row["seen"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_names_the_policies_that_remain_after_protect_is_turned_off(doctor: Run, folder: Path) -> None:
     assert problems(doctor, "gate-leftovers")[1] == []
     site(folder, protect=False)

@@ -59,6 +59,7 @@ def test_status_and_explain_show_check_results_from_the_active_run(lab: Enforced
     assert not any("not been evaluated" in each["what"] for each in insights(lab, "check", "plan"))
 
 
+@pytest.mark.deep
 def test_status_shows_replacement_waiting_only_for_soak_time_once_its_health_check_has_passed(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervise(lab, 30, lambda: True, canary='{"": {"soak": "2h"}}')
@@ -76,7 +77,7 @@ def test_unfinished_replacement_blocks_the_next_machine_even_when_no_run_is_acti
     assert "[replacement]" in opened.stderr
 
 
-@pytest.mark.parametrize("readable", [True, False])
+@pytest.mark.parametrize("readable", [True, pytest.param(False, marks=pytest.mark.deep)])
 def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_finished(
     lab: Enforced, run: Run, folder: Path, readable: bool
 ) -> None:
@@ -113,6 +114,7 @@ def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_de
     assert replacements(lab) == []
 
 
+@pytest.mark.deep
 def test_status_suggests_submitting_a_run_if_a_machine_was_deleted_while_no_run_was_active(lab: Enforced) -> None:
     lab.commit(SECOND)
     assert supervise(lab, 120, lambda: True).exit == 0
@@ -124,6 +126,7 @@ def test_status_suggests_submitting_a_run_if_a_machine_was_deleted_while_no_run_
     assert [" submit " in command for command in insight["commands"]] == [True]
 
 
+@pytest.mark.deep
 def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes(lab: Enforced) -> None:
     fail_after_the_last_machine(lab)
     before = Status.model_validate(lab.document("status") | {"insights": []})
@@ -144,6 +147,7 @@ def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_suc
     assert commands_in(lab.cli("explain").stdout) == [retry, stop, retry]  # for a bad spec, and for a bad host
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("minutes", "estimated"), [(30, True), (100, False)])
 def test_status_shows_no_time_estimate_once_a_health_check_has_been_failing_for_a_long_time(
     lab: Enforced, minutes: int, estimated: bool
@@ -163,6 +167,7 @@ def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(
     assert any("gate skip" in command and LAST in command for command in commands)
 
 
+@pytest.mark.deep
 def test_explain_lists_an_open_replacement_once_after_a_stop(lab: Enforced) -> None:
     lab.commit(FIRST)
     old = f"{FIRST}-1"

@@ -72,9 +72,10 @@ def installed(request: pytest.FixtureRequest, folder: Path, monkeypatch: pytest.
 
 
 @pytest.mark.parametrize(
-    ("installed", "gate", "warns"), [(True, "true", True), (True, "false", False), (False, "true", False)],
+    ("installed", "gate", "warns"),
+    [(True, "true", True), (True, "false", False), pytest.param(False, "true", False, marks=pytest.mark.deep)],
     indirect=["installed"],
-)  # fmt: skip
+)
 def test_plan_and_doctor_warn_of_in_place_updates_beside_storage(
     run: Run,
     installed: Installation,

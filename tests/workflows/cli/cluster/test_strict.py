@@ -208,10 +208,13 @@ CASES: dict[str, Change] = {
         "ValidatingAdmissionPolicyBinding", deletion.policy_name("default")
     ),
 }
+MAIN_CASES = ("so it can be deleted",)
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seen", CASES)
+@pytest.mark.parametrize(
+    "seen", [*MAIN_CASES, *(pytest.param(each, marks=pytest.mark.deep) for each in CASES if each not in MAIN_CASES)]
+)
 def test_doctor_reports_what_weakens_strict(doctor: Run, cluster: Installation, seen: str) -> None:
     assert problems(doctor, "protect")[1] == []
     CASES[seen](cluster)
