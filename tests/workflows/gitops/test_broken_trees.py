@@ -63,7 +63,9 @@ def broken(seed: int, folder: Path) -> Path:
     return folder
 
 
-@pytest.mark.parametrize("seed", [7, 9, 557, *range(1000, 1010)])
+@pytest.mark.parametrize(
+    "seed", [7, 9, 557, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1000, 1010))]
+)
 @pytest.mark.thorough
 def test_randomly_damaged_tree_does_not_crash_verify(seed: int, tmp_path: Path) -> None:
     with suppress(BadSettings):  # a reported error, not a crash

@@ -2,11 +2,9 @@
 deliberately broken variant is reported at the broken line.
 """
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from _pytest.mark import ParameterSet
 
 from tests.support.verify.layout import LAYOUTS
 from tests.support.verify.trees import committed
@@ -31,18 +29,36 @@ OF_THE_CONFIG_FILE = {"cluster-name", "export", "gate", "no-window", "protect", 
 
 test_uncovered.py, test_exported.py, test_one_judge.py and holding/test_gaps.py cover these rules.
 """
-
-
-def twins() -> Iterator[ParameterSet]:
-    """Yield a pytest parameter for each pair of a fixture repository (layout) and one of its broken variants.
-
-    For each variant, one layout runs by default, chosen in rotation. The others need --deep.
-    """
-    for number, twin in enumerate(sorted({twin for layout in LAYOUTS.values() for twin in layout.twins})):
-        names = [layout.name for layout in LAYOUTS.values() if twin in layout.twins]
-        for name in names:
-            marks = () if name == names[number % len(names)] else pytest.mark.deep
-            yield pytest.param(name, twin, id=f"{name}-{twin}", marks=marks)
+TWINS = [(layout.name, twin) for layout in LAYOUTS.values() for twin in layout.twins]
+"""Each fixture repository (layout) with each of its broken variants."""
+DIAGONAL = [
+    ("applicationset", "build"),
+    ("kustomize", "control-plane-size.component"),
+    ("sources", "health-check"),
+    ("patches", "health-override"),
+    ("clusters", "immutable.patch"),
+    ("applicationset", "lock.none"),
+    ("sources", "malformed.replicas"),
+    ("clusters", "max-surge.absent"),
+    ("topology", "max-unavailable.two"),
+    ("monorepo", "md-upsert.renamed"),
+    ("plain", "namespace"),
+    ("oci", "not-yaml"),
+    ("flux", "parallel-deployments"),
+    ("helmrelease", "plaintext-secret"),
+    ("oci", "reference.infrastructure"),
+    ("single", "secret-build.options"),
+    ("patches", "strategy.sm"),
+    ("topology", "talos-patch"),
+    ("plain", "talos-version"),
+    ("helmrelease", "twice"),
+    ("kustomize", "unlisted"),
+    ("single", "unread"),
+    ("flux", "waves.depends-on"),
+    ("monorepo", "waves.same"),
+]
+"""The pairs in which every rule and every layout occurs."""
+ONE_FOR_EACH_TOOL = ["applicationset", "flux"]
 
 
 def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tuple[VerifyFinding, ...]:
@@ -61,7 +77,11 @@ def test_valid_example_repository_gives_only_its_expected_findings(
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=() if i % 3 == 0 else pytest.mark.deep) for i, name in enumerate(LAYOUTS)]
+    "name",
+    [
+        *ONE_FOR_EACH_TOOL,
+        *(pytest.param(name, marks=pytest.mark.deep) for name in LAYOUTS if name not in ONE_FOR_EACH_TOOL),
+    ],
 )
 def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_findings(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -113,7 +133,10 @@ WARNINGS = {
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("name", "twin"), list(twins()))
+@pytest.mark.parametrize(
+    ("name", "twin"),
+    [*DIAGONAL, *(pytest.param(*pair, marks=pytest.mark.deep) for pair in TWINS if pair not in DIAGONAL)],
+)
 def test_each_deliberately_broken_example_repository_is_reported_at_the_broken_line(
     name: str, twin: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

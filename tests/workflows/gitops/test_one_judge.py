@@ -117,8 +117,27 @@ def errors(found: Found) -> set[str]:
     return {rule for rule, level in found if level == "error"}
 
 
+ONE_FOR_EACH_RULE = [
+    "upgrade",
+    "three workers less",
+    "downgrade",
+    "kept disks",
+    "short window",
+    "no window",
+    "no approval",
+    "trigger",
+    "exemption",
+]
+
+
 @pytest.mark.usefixtures("branch")
-@pytest.mark.parametrize("case", EDITS)
+@pytest.mark.parametrize(
+    "case",
+    [
+        *ONE_FOR_EACH_RULE,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in EDITS if case not in ONE_FOR_EACH_RULE),
+    ],
+)
 def test_both_commands_report_an_edit_alike(case: str) -> None:
     edit = EDITS[case]
     edit.apply()
@@ -128,6 +147,7 @@ def test_both_commands_report_an_edit_alike(case: str) -> None:
         assert edit.expected in found if edit.expected else "safeguard" not in dict(found)
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("branch")
 def test_plan_names_kept_disks_once_for_all_pools() -> None:
     EDITS["kept disks"].apply()
@@ -139,7 +159,7 @@ def test_plan_names_kept_disks_once_for_all_pools() -> None:
 
 
 @pytest.mark.usefixtures("branch")
-@pytest.mark.parametrize("seed", [pytest.param(seed, marks=[pytest.mark.deep] * (seed >= 12)) for seed in range(100)])
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 100))])
 def test_verify_fails_wherever_the_plan_or_a_check_of_the_export_does(seed: int) -> None:
     chance = random.Random(seed)
     commits = "main"
@@ -180,7 +200,7 @@ def test_rejected_scale_down_fails_before_the_commit_on_the_branch_and_after_the
 
 
 @pytest.mark.usefixtures("branch")
-@pytest.mark.parametrize("command", [("verify", "."), ("plan", "--git", "main")])
+@pytest.mark.parametrize("command", [("verify", "."), pytest.param(("plan", "--git", "main"), marks=pytest.mark.deep)])
 def test_rejected_scale_down_offers_the_edit_before_the_override(command: tuple[str, ...]) -> None:
     EDITS["three workers less"].apply()
     run("export")
@@ -190,6 +210,7 @@ def test_rejected_scale_down_offers_the_edit_before_the_override(command: tuple[
     assert "gate open --pool lab-workers" in after
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("branch")
 def test_each_refusal_of_the_export_is_a_finding_with_one_next_step() -> None:
     installer = "{machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.9.0'}}}"
@@ -244,7 +265,7 @@ def start_metal3(folder: Path, manifests: str, **keys: object) -> None:
         (("disabled",), [], set()),
         (("disabled", "metadata"), [], {"warning"}),
         ((None,), [], {"warning"}),
-        ((None, None, "disabled"), [], set()),
+        pytest.param((None, None, "disabled"), [], set(), marks=pytest.mark.deep),
         ((None, None, "metadata"), [], {"error"}),
     ],
 )

@@ -155,12 +155,16 @@ def test_plan_exits_3_with_a_single_message_if_the_cluster_is_unhealthy() -> Non
 @pytest.mark.parametrize(
     ("windows", "expected"),
     [
-        ("01:00 1h", "info The rollout fits in the maintenance window Mon 05 Jan 01:00 – Mon 02:00 UTC"),
+        pytest.param(
+            "01:00 1h",
+            "info The rollout fits in the maintenance window Mon 05 Jan 01:00 – Mon 02:00 UTC",
+            marks=pytest.mark.deep,
+        ),
         (
             "00:00 80m",
             "does not fit in the maintenance window Mon 05 Jan 00:00 – Mon 01:20 UTC, which is open for 36m",
         ),
-        ("", ""),
+        pytest.param("", "", marks=pytest.mark.deep),
     ],
     ids=["next", "open", "none"],
 )

@@ -37,13 +37,20 @@ BUSY_SITE = {
     ("pool", "cluster", "settings", "by", "command"),
     [
         ("cp", {}, {}, "trigger", ""),
-        ("cp", {}, {"backstop": False}, "trigger", ""),
-        ("cp", {}, NO_EVENTS | {"backstop": "continue"}, "trigger", ""),
+        pytest.param("cp", {}, {"backstop": False}, "trigger", "", marks=pytest.mark.deep),
+        pytest.param("cp", {}, NO_EVENTS | {"backstop": "continue"}, "trigger", "", marks=pytest.mark.deep),
         ("cp", {}, NO_EVENTS, "person", f"{SUBMIT} --watch"),
         ("cp", {"trigger": False}, {}, "person", f"{SUBMIT} --watch"),
         ("workers", {}, {}, "person", f"{SUBMIT} --scope workers --watch"),
         ("workers", {}, {"backstop": "all"}, "backstop", ""),
-        ("workers", {"trigger": False}, {"backstop": "all"}, "person", f"{SUBMIT} --scope workers --watch"),
+        pytest.param(
+            "workers",
+            {"trigger": False},
+            {"backstop": "all"},
+            "person",
+            f"{SUBMIT} --scope workers --watch",
+            marks=pytest.mark.deep,
+        ),
         ("cp", {}, {"enforce": False}, "sync", ""),
     ],
 )
@@ -136,6 +143,7 @@ def live_plan(folder: Path, *, is_stopped: bool = False, **given: str):
     return build_live_plan(preview)
 
 
+@pytest.mark.deep
 def test_bump_of_a_large_live_cluster_fits_on_one_screen_and_names_its_first_machines(tmp_path: Path) -> None:
     plan = live_plan(tmp_path, automaticRuns="continue", windows="sat 22:00 6h", preconditions="references,images")
     lines = [line for line, _ in render_plan(plan, 100)]

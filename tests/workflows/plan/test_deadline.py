@@ -25,7 +25,7 @@ def warns(ahead: RunPreview) -> bool:
     return any(each.level is Level.WARNING and "argo.deadline" in str(each) for each in collect_plan_notices(ahead))
 
 
-@pytest.mark.parametrize(("minutes", "expected"), [(30, True), (90, False)])
+@pytest.mark.parametrize(("minutes", "expected"), [(30, True), pytest.param(90, False, marks=pytest.mark.deep)])
 def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(minutes: int, expected: bool) -> None:
     """Check the deadline warning against an estimate from the previous rollout, which took about 50 minutes."""
     ahead = preview_run(reader(next_roll()), parameters())
@@ -36,11 +36,11 @@ def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(mi
     ("applied", "configured", "expected"),
     [
         (None, "48h", True),
-        (None, "72h", False),
-        ({"activeDeadlineSeconds": 48 * 3600}, "72h", True),
+        pytest.param(None, "72h", False, marks=pytest.mark.deep),
+        pytest.param({"activeDeadlineSeconds": 48 * 3600}, "72h", True, marks=pytest.mark.deep),
         ({"activeDeadlineSeconds": 72 * 3600}, "48h", False),
-        ({}, "48h", True),
-        ({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True),
+        pytest.param({}, "48h", True, marks=pytest.mark.deep),
+        pytest.param({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True, marks=pytest.mark.deep),
     ],
 )
 def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_config_file(

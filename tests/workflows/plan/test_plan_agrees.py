@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from itertools import product
 from random import Random
 
 import pytest
@@ -59,6 +60,7 @@ def test_plan_and_the_run_both_report_a_downgrade_and_a_missing_template_in_the_
     assert compared(lab) == ({"downgrade", "missing-template"}, {"downgrade", "missing-template"}, False)
 
 
+@pytest.mark.deep
 def test_plan_and_the_run_agree_on_whether_and_why_a_rollout_cannot_start():
     reached = Counter()
     for seed in range(30):
@@ -72,10 +74,16 @@ def test_plan_and_the_run_agree_on_whether_and_why_a_rollout_cannot_start():
 
 
 HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "template", "revert", "revert a minor"]
+DIAGONAL = [("minor", 1), ("minor in two commits", 2), ("template", 1), ("revert", 1), ("revert a minor", 2)]
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-@pytest.mark.parametrize("change", HEALTHY)
+@pytest.mark.parametrize(
+    ("change", "seed"),
+    [
+        *DIAGONAL,
+        *(pytest.param(*case, marks=pytest.mark.deep) for case in product(HEALTHY, (1, 2)) if case not in DIAGONAL),
+    ],
+)
 def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, seed):
     """Check that a healthy rollout succeeds without the `preconditions` and `waive` parameters, as with a config file
     that lacks the `preconditions` key.

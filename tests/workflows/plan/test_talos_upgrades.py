@@ -119,7 +119,7 @@ def test_the_printed_waiver_lifts_the_refusal_and_that_of_a_kubernetes_downgrade
     lab.run(acknowledge="true", waive="downgrade/cp/etcd").succeeded()
 
 
-@pytest.mark.parametrize("successor", ["cp-4", "cp-5"])
+@pytest.mark.parametrize("successor", [pytest.param("cp-4", marks=pytest.mark.deep), "cp-5"])
 def test_an_exact_revert_finishes_while_an_old_member_stays(lab: Live, successor: str) -> None:
     upgrade_until(lab, successor)
     commit(lab, OLD)
@@ -201,7 +201,7 @@ def analysis(lab: Live, folder: Path, after: Object) -> RangeAnalysis:
     ("successor", "revision", "waive", "levels"),
     [
         ("cp-6", OLD, "", ["error"]),
-        ("cp-6", OLD, "downgrade/cp/etcd", ["info"]),
+        pytest.param("cp-6", OLD, "downgrade/cp/etcd", ["info"], marks=pytest.mark.deep),
         ("cp-5", OLD, "", []),
         ("cp-5", "v1.13.10", "", ["error"]),
     ],

@@ -61,7 +61,9 @@ def hook(name: str) -> dict[str, Any]:
             "a person approves",
             id="waits",
         ),
-        pytest.param({"workers": [WEB]}, {"enforce": False}, "deleting 1 (web-1)", id="watch mode"),
+        pytest.param(
+            {"workers": [WEB]}, {"enforce": False}, "deleting 1 (web-1)", id="watch mode", marks=pytest.mark.deep
+        ),
         pytest.param(
             {"controlPlane": CONTROL_PLANE, "workers": [{"name": "cp", "replicas": 2, "soak": "1h"}]},
             {},
@@ -80,6 +82,7 @@ def test_both_give_the_same_permits_at_the_same_times(
     assert expected in simulated.log
 
 
+@pytest.mark.deep
 def test_rehearsal_removes_machines_only_in_the_window(run: Run, folder: Path) -> None:
     rehearsal = rehearsed(run, config(folder, {"workers": [WEB]}, windows=["sat 22:00 6h"]), "--only", "web")
     first_removal = next(line for line in rehearsal["lines"] if "deleting 1" in line["text"])
@@ -94,6 +97,7 @@ def test_both_refuse_a_window_that_is_too_short_for_a_replacement(run: Run, fold
     assert ({finding.rule for finding in simulated.findings}, simulated.replaced) == ({"no-window"}, ())
 
 
+@pytest.mark.deep
 def test_chart_leaves_out_the_wait_for_the_first_window(run: Run, folder: Path) -> None:
     path = config(folder, {"workers": [WEB]}, windows=["sat 22:00 6h"])
     chart = run("rehearse", "--site", str(path), "--only", "web", "--compare").stdout
@@ -131,6 +135,7 @@ def test_run_refuses_the_versions_of_pools_that_are_not_exported(
     assert simulated.replaced == ()
 
 
+@pytest.mark.deep
 def test_each_pool_goes_to_its_own_next_patch_release(folder: Path) -> None:
     pools = {"controlPlane": CONTROL_PLANE | {"version": "v1.35.2"}, "workers": [WEB | {"version": "v1.34.7"}]}
     simulated = simulate(config(folder, pools), changed=["web"])

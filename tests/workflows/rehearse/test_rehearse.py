@@ -51,7 +51,7 @@ def test_columns_line_up_with_short_names():
     assert row.index("0:01") == heading.index("DOWN AT")
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_snapshot_may_name_a_version_without_a_patch(run: Run, folder: Path) -> None:
     snapshot = written(folder, SNAPSHOT | {"version": "v1.35"})
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "prod")
@@ -68,7 +68,9 @@ def test_rehearse_takes_pool_sizes_from_config_file(run: Run) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("flags", "noted"), [("--only one --log", True), ("--only one", False)])
+@pytest.mark.parametrize(
+    ("flags", "noted"), [("--only one --log", True), pytest.param("--only one", False, marks=pytest.mark.deep)]
+)
 def test_log_of_a_users_cluster_comes_with_a_note_about_what_is_not_simulated(
     run: Run, snapshot: Path, flags: str, noted: bool
 ) -> None:
@@ -87,7 +89,7 @@ def test_rehearse_uses_run_parameters_from_config_unless_flags_override_them(run
     assert "no progress for 10m" in run("rehearse", "--fault", "stuck@workers", "--workers-timeout", "10m").stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run: Run, folder: Path) -> None:
     site = yaml.safe_load((folder / "rollout.yaml").read_text())
     del site["clusters"][0]["overlay"], site["clusters"][0]["controlPlane"], site["clusters"][0]["workers"]
@@ -100,7 +102,7 @@ def test_rehearse_assumes_and_reports_default_pool_sizes_missing_from_config(run
     assert "default/lab" in result.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_exits_3_if_worker_pools_would_roll_out_in_parallel_or_max_surge_is_nonzero(
     run: Run, snapshot: Path, folder: Path
 ) -> None:
@@ -132,7 +134,7 @@ def test_rehearsal_with_a_stuck_drain_succeeds_once_the_pools_drain_timeout_expi
     assert run(*stuck, "--workers-timeout", "10m").exit_code == 4
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_reports_the_run_parameters_that_it_overrides_to_simulate_a_fault(run: Run, snapshot: Path) -> None:
     flags = ("rehearse", "--snapshot", str(snapshot), "--only", "cpu", "--fault", "neighbour-down")
     said = " ".join(run(*flags).stdout.split())
@@ -236,14 +238,14 @@ def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_wat
     assert max(map(len, result.stdout.splitlines())) <= 100
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_compare_flag_says_that_checks_are_not_simulated(run: Run, folder: Path) -> None:
     snapshot = written(folder, SNAPSHOT | {"checks": ["ceph"]})
     result = run("rehearse", "--snapshot", str(snapshot), "--only", "one", "--compare")
     assert "assuming that the health checks pass at once" in " ".join(result.stdout.split())
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rebuilding_storage_keeps_its_data_only_with_the_gate(run: Run) -> None:
     chart = " ".join(run("rehearse", "storage-rebuild", "--compare").stdout.split())
     assert "Fewest copies of the data 0 of 3: the data is lost 2 of 3" in chart
@@ -263,7 +265,7 @@ def test_rehearsal_names_its_hooks_and_replaces_one_machine_at_a_time_with_them(
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
+@pytest.mark.parametrize("api", ["v1beta2", pytest.param("v1beta1", marks=pytest.mark.deep)])
 def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     run: Run, cluster: Cluster, folder: Path, api: str
 ) -> None:
@@ -296,7 +298,14 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("flags", ["--enforce", "--no-enforce", "--enforce --api v1beta1"])
+@pytest.mark.parametrize(
+    "flags",
+    [
+        pytest.param("--enforce", marks=pytest.mark.deep),
+        pytest.param("--no-enforce", marks=pytest.mark.deep),
+        "--enforce --api v1beta1",
+    ],
+)
 def test_kubeadm_cluster_is_simulated_with_a_kubeadm_control_plane(run: Run, folder: Path, flags: str) -> None:
     path = written(folder, SNAPSHOT | {"controlPlaneProvider": "kubeadm", "workers": [{"name": "one", "replicas": 1}]})
     result = run("rehearse", "--snapshot", str(path), "--log", *flags.split())

@@ -146,7 +146,7 @@ def test_rehearsal_does_not_remediate_without_the_credential() -> None:
     assert prepared(blueprint_of(site)).parameters.max_remediations == 0
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 3))])
 def test_healthy_rehearsal_reports_no_rule(seed: int, capsys: pytest.CaptureFixture[str]) -> None:
     assert EXAMPLE_PARAMETERS["syncPeriod"] == RECOMMENDED_PERIOD
     rehearsal = rehearse_scenario("healthy", seed)
@@ -154,6 +154,7 @@ def test_healthy_rehearsal_reports_no_rule(seed: int, capsys: pytest.CaptureFixt
     assert "[" not in capsys.readouterr().out
 
 
+@pytest.mark.deep
 def test_rehearsal_reports_the_back_off_of_a_long_sync_period(capsys: pytest.CaptureFixture[str]) -> None:
     print_rehearsal(rehearse_scenario("healthy", overrides={"syncPeriod": "10m"}))
     assert "[back-off]" in capsys.readouterr().out

@@ -43,6 +43,7 @@ def test_deeply_nested_snapshot_is_refused(run: Run, folder: Path) -> None:
     assert "nested too deeply" in run("rehearse", "--snapshot", "deep.yaml").stderr
 
 
+@pytest.mark.deep
 def test_rehearsal_of_a_large_cluster_succeeds_and_says_how_to_make_it_quicker(run: Run, folder: Path) -> None:
     workers = "[{name: big, replicas: 141}, {name: small, replicas: 1}]"
     (folder / "prod.yaml").write_text(

@@ -289,7 +289,20 @@ def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) ->
     assert [text for text in outputs(found) if NONE in text] == []
 
 
-@pytest.mark.parametrize("case", UNREAD)
+CONSTANTS = [
+    "new chart",
+    "remote base",
+    "unknown kind",
+    "encrypted variable",
+    "Job with kubectl",
+    "script that applies",
+    "chart with a host",
+]
+
+
+@pytest.mark.parametrize(
+    "case", [*CONSTANTS, *(pytest.param(case, marks=pytest.mark.deep) for case in UNREAD if case not in CONSTANTS)]
+)
 def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
     before, after = UNREAD[case]
     found = of_files(compare(tmp_path, before | after, {"README.md": "Notes"}))

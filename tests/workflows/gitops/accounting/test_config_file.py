@@ -1,5 +1,6 @@
 """A change of rollout.yaml counts only once it is exported, and `plan --git` says when it was not."""
 
+import shutil
 import sys
 from pathlib import Path
 
@@ -26,12 +27,19 @@ EDITS = {
     "patch": ("rollout.yaml", "v1.13.9", "v1.13.8"),
     "patch file": ("patches/pages.yaml", "1024", "2048"),
 }
+ONE_FOR_EACH_FILE = ["version", "patch file"]
+
+
+@pytest.fixture(scope="module")
+def base(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = written(tmp_path_factory.mktemp("base"), FILES)
+    export(folder / "rollout.yaml", folder)
+    return folder
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
-    export(written(tmp_path, FILES) / "rollout.yaml", tmp_path)
-    return committed(tmp_path)
+def folder(base: Path, tmp_path: Path) -> Path:
+    return committed(shutil.copytree(base, tmp_path, dirs_exist_ok=True))
 
 
 def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = False) -> Commits:
@@ -43,7 +51,13 @@ def planned(folder: Path, path: str, old: str, new: str, *, exported: bool = Fal
     return of_files(analyze_git_range(str(folder), "HEAD"))
 
 
-@pytest.mark.parametrize("case", EDITS)
+@pytest.mark.parametrize(
+    "case",
+    [
+        *ONE_FOR_EACH_FILE,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in EDITS if case not in ONE_FOR_EACH_FILE),
+    ],
+)
 def test_setting_of_machines_is_rejected_until_it_is_exported(case: str, folder: Path) -> None:
     found = planned(folder, *EDITS[case])
     assert (found.unread, [each.status for each in found.files]) == ((), ["understood"])
@@ -54,7 +68,13 @@ def test_setting_of_machines_is_rejected_until_it_is_exported(case: str, folder:
     assert (len(found.clusters), found.unread, {each.status for each in found.files}) == (1, (), {"understood"})
 
 
-@pytest.mark.parametrize("case", EDITS)
+@pytest.mark.parametrize(
+    "case",
+    [
+        *ONE_FOR_EACH_FILE,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in EDITS if case not in ONE_FOR_EACH_FILE),
+    ],
+)
 def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, folder: Path) -> None:
     (folder / "rollout.yaml").rename(folder / "site.yaml")
     path, old, new = EDITS[case]
@@ -63,7 +83,16 @@ def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, fol
     assert [(each.rule, each.commands[0].split()[1]) for each in found.insights] == [("unread", "export")]
 
 
-@pytest.mark.parametrize("case", ["version", "size", "name", "template", "patch", "setting of runs"])
+@pytest.mark.parametrize(
+    "case",
+    [
+        "version",
+        *(
+            pytest.param(case, marks=pytest.mark.deep)
+            for case in ("size", "name", "template", "patch", "setting of runs")
+        ),
+    ],
+)
 def test_error_cites_the_edited_line(case: str, folder: Path) -> None:
     path, old, new = EDITS.get(case, ("rollout.yaml", "monitoring: false", "monitoring: true"))
     line = CONFIG[: CONFIG.index(old)].count("\n") + 1
@@ -71,6 +100,7 @@ def test_error_cites_the_edited_line(case: str, folder: Path) -> None:
     assert f"rollout.yaml:{line} " in error.cause
 
 
+@pytest.mark.deep
 def test_error_names_a_pool_that_is_new_or_removed(folder: Path) -> None:
     pool = "      - name: homelab-workers\n"
     both = "      - {name: gpu, replicas: 1, machineTemplate: homelab-workers}\n" + pool

@@ -47,8 +47,8 @@ def test_variable_that_is_escaped_for_flux_is_applied_as_it_is(tmp_path: Path) -
 @pytest.mark.parametrize(
     ("applier", "subnet", "more", "is_refused"),
     [
-        ("Argo CD", "10.0.0.0/8", "", False),
-        ("Argo CD", "10.0.0.0/8", ", features: {kubePrism: {enabeld: true}}", True),
+        pytest.param("Argo CD", "10.0.0.0/8", "", False, marks=pytest.mark.deep),
+        pytest.param("Argo CD", "10.0.0.0/8", ", features: {kubePrism: {enabeld: true}}", True, marks=pytest.mark.deep),
         ("Argo CD", "${SUBNET}", "", True),
         ("Flux with an unreadable source", "${SUBNET}", "", False),
         ("Flux with an unreadable source", "${SUBNET}", ", features: {kubePrism: {enabeld: true}}", True),

@@ -56,7 +56,15 @@ def refused() -> list[str]:
     return errors
 
 
-@pytest.mark.parametrize("tool", TOOLS)
+@pytest.mark.parametrize(
+    "tool",
+    [
+        "Argo CD",
+        "bundle",
+        pytest.param("Flux", marks=pytest.mark.deep),
+        pytest.param("kubectl", marks=pytest.mark.deep),
+    ],
+)
 def test_gate_must_arrive_before_an_upgrade(tool: str) -> None:
     begin(tool)
     install(tool)

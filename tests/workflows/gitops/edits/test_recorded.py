@@ -1,6 +1,7 @@
 """Compare `plan` with what the real API server and controllers did. `scripts/cluster record edits` renews that."""
 
 from collections import Counter
+from math import inf
 from random import Random
 
 import pytest
@@ -9,7 +10,6 @@ from ci.cluster.record import PROGRAMS
 from ci.cluster.settings import pins
 from tests.support.plan.recorded import FILES, answer, is_right, lab, recorded
 
-SAMPLE = 4
 UNKNOWABLE = {
     "after": "the age of the machines",
     "rolloutAfter": "the age of the machines",
@@ -38,19 +38,14 @@ def may_not_know(one):
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("edits_per_verdict", [2, pytest.param(inf, marks=pytest.mark.deep, id="all")])
 @pytest.mark.parametrize("file", FILES)
-def test_plan_agrees_with_the_controllers_on_a_sample_of_each_verdict(file):
+def test_plan_agrees_with_the_controllers(file, edits_per_verdict):
     edits = recorded(file)
     Random(1).shuffle(edits)
     seen = Counter()
-    sample = [each for each in edits if seen.update([each.verdict]) or seen[each.verdict] <= SAMPLE]
-    assert mistakes(sample) == []
-
-
-@pytest.mark.deep
-@pytest.mark.parametrize("file", FILES)
-def test_plan_agrees_with_the_controllers_on_every_edit(file):
-    assert mistakes(recorded(file)) == []
+    chosen = [each for each in edits if seen.update([each.verdict]) or seen[each.verdict] <= edits_per_verdict]
+    assert mistakes(chosen) == []
 
 
 @pytest.mark.thorough

@@ -60,7 +60,7 @@ def _name(item: dict[str, Any]) -> tuple[Any, ...]:
 
 
 @pytest.mark.parametrize(
-    "first", [pytest.param(first, marks=() if first < 90 else pytest.mark.deep) for first in range(0, SEEDS, BATCH)]
+    "first", [0, *(pytest.param(first, marks=pytest.mark.deep) for first in range(BATCH, SEEDS, BATCH))]
 )
 def test_verify_and_real_kustomize_give_the_same_result_for_randomly_generated_kustomizations(
     first: int, program: Callable[[str], str], tmp_path: Path
@@ -89,11 +89,12 @@ def test_kustomization_schema_has_the_same_keys_as_kustomize_source(go_module: C
     assert keys | {"apiVersion", "kind"} == KUSTOMIZATION_SCHEMA.keys()
 
 
+@pytest.mark.parametrize("seeds", [12, pytest.param(150, marks=pytest.mark.deep)])
 def test_findings_for_sources_equal_findings_for_kustomize_output(
-    program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory, deep: bool
+    seeds: int, program: Callable[[str], str], tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     """The seeds are fixed, because Hypothesis's examples change with its version and with the constants in the code."""
-    for seed in range(150 if deep else 40):
+    for seed in range(seeds):
         judged_alike(seed, program, tmp_path_factory)
 
 
@@ -132,6 +133,7 @@ def _placeless(text: str) -> str:
     return " ".join(word for word in text.split() if ".yaml:" not in word)
 
 
+@pytest.mark.deep
 def test_randomly_generated_kustomize_repositories_trigger_many_different_verify_rules(tmp_path: Path) -> None:
     """The comparison with real kustomize would prove nothing if the random trees never had findings."""
     folders = [write(machines.tree(seed), tmp_path / str(seed)) for seed in range(60)]

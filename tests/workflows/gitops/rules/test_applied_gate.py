@@ -46,7 +46,10 @@ def exported(tmp_path: Path) -> Path:
     return Path()
 
 
-@pytest.mark.parametrize("name", [CRD_FILE, PERMITS_FILE, POLICY_FILE])
+@pytest.mark.parametrize(
+    "name",
+    [CRD_FILE, pytest.param(PERMITS_FILE, marks=pytest.mark.deep), pytest.param(POLICY_FILE, marks=pytest.mark.deep)],
+)
 def test_unlisted_file_of_the_gate_is_an_error_of_its_kustomization(exported: Path, name: str) -> None:
     kustomization = Path(GATE, "kustomization.yaml")
     kustomization.write_text(kustomization.read_text().replace(f"- {name}\n", ""))

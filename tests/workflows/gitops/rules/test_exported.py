@@ -2,6 +2,7 @@
 
 import os
 import shlex
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 
@@ -24,12 +25,17 @@ SIZE = ("replicas: 4", "replicas: 5")
 NEW_POOL = ("    workers:\n", "    workers:\n      - {name: gpu, replicas: 1, machineTemplate: gpu}\n")
 
 
+@pytest.fixture(scope="module")
+def base(repository: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("base")
+    shutil.copyfile(repository / CONFIG, folder / CONFIG)
+    export(folder / CONFIG, folder)
+    return folder
+
+
 @pytest.fixture(autouse=True)
-def _exported_example(repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    CONFIG.write_text((repository / CONFIG).read_text())
-    export(CONFIG, ".")
-    committed(tmp_path)
+def _exported_example(base: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(committed(shutil.copytree(base, tmp_path, dirs_exist_ok=True)))
 
 
 def change(path: Path, old: str, new: str) -> None:
@@ -51,7 +57,17 @@ def follow_advice() -> None:
     assert result.exit_code == 0, result.output
 
 
-@pytest.mark.parametrize("edit", [KUBERNETES, TALOS, SIZE, NEW_POOL, ('"0.3.0"', '"0.3.1"')], ids=str)
+@pytest.mark.parametrize(
+    "edit",
+    [
+        KUBERNETES,
+        NEW_POOL,
+        ('"0.3.0"', '"0.3.1"'),
+        pytest.param(TALOS, marks=pytest.mark.deep),
+        pytest.param(SIZE, marks=pytest.mark.deep),
+    ],
+    ids=str,
+)
 def test_change_of_only_the_config_fails_until_it_is_exported(edit: tuple[str, str]) -> None:
     assert found() == []
     change(CONFIG, *edit)
@@ -74,7 +90,7 @@ def test_merged_bump_that_was_never_exported_keeps_failing() -> None:
     assert severities() == {"error"}
 
 
-@pytest.mark.parametrize("path", [WORKERS, CONTROL_PLANE], ids=str)
+@pytest.mark.parametrize("path", [WORKERS, pytest.param(CONTROL_PLANE, marks=pytest.mark.deep)], ids=str)
 def test_change_of_only_a_pool_fails_until_the_config_says_the_same(path: Path) -> None:
     change(path, *KUBERNETES)
     committed(Path())
@@ -128,6 +144,7 @@ def test_export_of_a_program_fails_only_if_the_config_changes_without_it() -> No
     assert severities() == {"error"}
 
 
+@pytest.mark.deep
 def test_formatting_and_windows_line_endings_do_not_count() -> None:
     Path("time.yaml").write_text("machine:\n  time: {bootTimeout: 2m0s}\n")
     change(CONFIG, "    - machine:\n        install:", "    - {file: time.yaml}\n    - machine:\n        install:")
@@ -170,9 +187,16 @@ DIFFERENCES: dict[str, Callable[[], object]] = {
         CONFIG, "        install:\n", "        nodeLabels: {cache: off}\n        install:\n"
     ),
 }
+ONE_FOR_EACH_CAUSE = ["window", "missing file", "leftover file", "file of yours", "image pin", "unlisted pool"]
 
 
-@pytest.mark.parametrize("case", DIFFERENCES)
+@pytest.mark.parametrize(
+    "case",
+    [
+        *ONE_FOR_EACH_CAUSE,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in DIFFERENCES if case not in ONE_FOR_EACH_CAUSE),
+    ],
+)
 def test_fails_wherever_a_check_of_the_export_fails(case: str) -> None:
     DIFFERENCES[case]()
     assert CliRunner().invoke(app, ["export", "--check"]).exit_code != 0
@@ -217,6 +241,7 @@ def test_setting_that_a_program_has_not_exported_fails() -> None:
     assert found() == []
 
 
+@pytest.mark.deep
 def test_advice_names_a_config_file_in_another_folder() -> None:
     os.mkdir("metal")
     git(Path(), "mv", "rollout.yaml", "overlay", "metal")
@@ -225,7 +250,9 @@ def test_advice_names_a_config_file_in_another_folder() -> None:
     assert found() == []
 
 
-@pytest.mark.parametrize(("folder", "is_noted"), [("overlay", True), (str(POOLS), True), (".", False)])
+@pytest.mark.parametrize(
+    ("folder", "is_noted"), [("overlay", True), pytest.param(str(POOLS), True, marks=pytest.mark.deep), (".", False)]
+)
 def test_folder_without_the_config_file_says_that_its_pools_were_not_compared(folder: str, is_noted: bool) -> None:
     change(CONFIG, *KUBERNETES)
     result = CliRunner().invoke(app, ["verify", folder])

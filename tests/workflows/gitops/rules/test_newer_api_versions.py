@@ -33,7 +33,6 @@ SPECS = {
     ),
 }
 EACH_KIND = pytest.mark.parametrize("kind", TREES)
-EACH_SPEC = pytest.mark.parametrize(("version", "spec"), [("v1beta3", "same"), ("v1", "moved"), ("v2alpha1", "empty")])
 
 
 def at(kind: str, version: str, spec: str = "same") -> str:
@@ -44,7 +43,14 @@ def at(kind: str, version: str, spec: str = "same") -> str:
 
 
 @EACH_KIND
-@EACH_SPEC
+@pytest.mark.parametrize(
+    ("version", "spec"),
+    [
+        ("v1", "moved"),
+        pytest.param("v1beta3", "same", marks=pytest.mark.deep),
+        pytest.param("v2alpha1", "empty", marks=pytest.mark.deep),
+    ],
+)
 @pytest.mark.parametrize("provider", ["talos", "talos-community"])
 def test_verify_says_only_that_it_is_not_known(
     kind: str, version: str, spec: str, provider: str, tmp_path: Path
@@ -70,7 +76,14 @@ def assert_unread(folder: Path, before: str, after: str) -> None:
 
 
 @EACH_KIND
-@EACH_SPEC
+@pytest.mark.parametrize(
+    ("version", "spec"),
+    [
+        ("v1beta3", "same"),
+        pytest.param("v1", "moved", marks=pytest.mark.deep),
+        pytest.param("v2alpha1", "empty", marks=pytest.mark.deep),
+    ],
+)
 def test_plan_cannot_tell_what_a_move_to_it_does(kind: str, version: str, spec: str, tmp_path: Path) -> None:
     assert_unread(tmp_path, TREES[kind], at(kind, version, spec))
 

@@ -62,7 +62,7 @@ def found() -> list[str]:
         ({"by.yaml": POOLS_APP + GATE_APP + application("copy", destination="name: other")}, ["error"]),
         ({"by.yaml": flux("lab", "lab")}, ["error"]),
         ({"by.yaml": flux("lab", "lab") + flux("gate", GATE) + FLUX_TEMPLATES}, []),
-        ({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, ["error"]),
+        pytest.param({"by.yaml": flux("lab", "lab") + flux("gate", GATE)}, ["error"], marks=pytest.mark.deep),
         ({"by.yaml": POOLS_APP + POLICY_APP}, ["error"]),
         ({"by.yaml": POOLS_APP + GATE_APP.replace(REPOSITORY, FORK)}, ["error"]),
         ({"by.yaml": (POOLS_APP + GATE_APP).replace(REPOSITORY, FORK)}, []),
@@ -71,10 +71,10 @@ def found() -> list[str]:
             {"by.yaml": flux("lab", "lab", ", suspend: true") + flux("gate", GATE, ", suspend: true") + FLUX_TEMPLATES},
             [],
         ),
-        ({"by.yaml": application_set("lab")}, ["error"]),
-        ({"by.yaml": application_set("lab", GATE, TEMPLATES)}, []),
+        pytest.param({"by.yaml": application_set("lab")}, ["error"], marks=pytest.mark.deep),
+        pytest.param({"by.yaml": application_set("lab", GATE, TEMPLATES)}, [], marks=pytest.mark.deep),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP}, ["error"]),
-        ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP + GATE_APP}, []),
+        pytest.param({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP + GATE_APP}, [], marks=pytest.mark.deep),
         ({"root.yaml": ROOT_APP, "apps/all.yaml": POOLS_APP, "gate/apps.yaml": GATE_APP}, []),
         (
             {

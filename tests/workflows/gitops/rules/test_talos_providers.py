@@ -211,7 +211,7 @@ def operator(owner: str, release: str) -> str:
     return f"{head}spec: {{version: {release}, fetchConfig: {{url: 'https://git.example.org/{owner}/x/releases'}}}}\n"
 
 
-@pytest.mark.parametrize("installed_by", [deployment, operator])
+@pytest.mark.parametrize("installed_by", [deployment, pytest.param(operator, marks=pytest.mark.deep)])
 @pytest.mark.parametrize(
     ("provider", "version", "owner", "release", "expected"),
     [
@@ -247,7 +247,7 @@ def test_gate_is_judged_for_the_provider_that_the_repository_shows(
     assert [expected in text for text in gaps] == ([True] if expected else []), gaps
 
 
-@pytest.mark.parametrize("installed_by", [deployment, operator])
+@pytest.mark.parametrize("installed_by", [pytest.param(deployment, marks=pytest.mark.deep), operator])
 @pytest.mark.parametrize("text", [pools, topology])
 @pytest.mark.parametrize(
     ("provider", "owner", "release", "newest"),

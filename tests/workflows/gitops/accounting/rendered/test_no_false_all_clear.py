@@ -11,10 +11,11 @@ import pytest
 from tests.workflows.gitops.accounting.rendered.trial import CLEAR, HARMLESS, MATTERS, trial
 
 
+@pytest.mark.thorough
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(16), marks=pytest.mark.thorough),
+        range(16),
         pytest.param(range(16, 50), marks=pytest.mark.deep),
         *(pytest.param(range(first, first + 150), marks=pytest.mark.deep) for first in range(50, 2000, 150)),
     ],
