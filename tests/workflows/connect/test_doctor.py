@@ -27,6 +27,7 @@ def results(world: World) -> list[str]:
     return [result for result, _ in rows(world, "connection")]
 
 
+@pytest.mark.deep
 def test_missing_connection_fails_only_if_the_config_file_needs_an_account(world: World) -> None:
     assert results(world) == ["unknown"]
     world.configure(preconditions={"localVolumes": True})
@@ -48,6 +49,7 @@ def test_each_account_is_reviewed_for_what_the_config_file_needs_now(world: Worl
     ]
 
 
+@pytest.mark.deep
 def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) -> None:
     (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
     world.connect("--yes")
@@ -57,6 +59,7 @@ def test_surveys_share_the_proof_that_the_kubeconfig_is_read_only(world: World) 
     assert len(proofs) == 1  # for the check `connection` and the three surveys
 
 
+@pytest.mark.deep
 def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_repeated(world: World) -> None:
     world.connect()
     (world.folder / "rollout.yaml").write_text(yaml.safe_dump(config()))
@@ -68,6 +71,7 @@ def test_kubeconfig_without_the_rights_of_the_defaults_fails_until_connect_is_re
     assert results(world) == ["good", "good"]
 
 
+@pytest.mark.deep
 def test_workloads_key_needs_rights_that_connect_grants(world: World) -> None:
     world.configure(preconditions={"allVolumes": True})
     world.connect()
@@ -79,6 +83,7 @@ def test_workloads_key_needs_rights_that_connect_grants(world: World) -> None:
     assert results(world) == ["good", "good"]
 
 
+@pytest.mark.deep
 def test_revoked_account_fails_and_what_cannot_be_asked_is_no_pass(world: World) -> None:
     world.connect()
     del world.workload.objects["", "serviceaccounts", "kube-system", "capi-rollout-reader"]

@@ -73,7 +73,11 @@ def test_reader_may_read_logs_only_in_the_tests_namespace(connected):
 
 
 @pytest.mark.parametrize(
-    "keys", [{"preconditions": {"nodeTest": False}}, {"preconditions": ON, "clusters": [cluster(enforce=False)]}]
+    "keys",
+    [
+        {"preconditions": {"nodeTest": False}},
+        pytest.param({"preconditions": ON, "clusters": [cluster(enforce=False)]}, marks=pytest.mark.deep),
+    ],
 )
 def test_turning_it_off_is_reported_until_connect_removes_it(connected, keys):
     connected.configure(**keys)
@@ -111,11 +115,13 @@ def test_printed_test_is_left_to_gitops(world):
     assert world.workload.writes == []
 
 
+@pytest.mark.deep
 def test_doctor_passes_a_node_test_that_is_turned_off(world):
     world.configure(preconditions={"nodeTest": False})
     assert [result for result, _ in rows(world, "node-test")] == ["good"]
 
 
+@pytest.mark.deep
 def test_doctor_says_if_it_is_outdated_absent_or_unreadable(connected):
     add_node(connected, "w-1")
     connected.configure(preconditions={"nodeTest": MIRROR})
@@ -139,6 +145,7 @@ def test_doctor_names_each_failed_test_with_its_ready_nodes(connected):
     assert "no result for w-4:" in missing[1]
 
 
+@pytest.mark.deep
 def test_doctor_says_that_a_test_which_passes_nowhere_holds_until_it_is_waived(connected):
     add_node(connected, "w-1", peers="skip", dns="fail")
     _, (result, seen) = rows(connected, "node-test")
@@ -147,6 +154,7 @@ def test_doctor_says_that_a_test_which_passes_nowhere_holds_until_it_is_waived(c
     assert len(rows(connected, "node-test")) == 1
 
 
+@pytest.mark.deep
 def test_doctor_reads_only_the_newest_nodes(connected, monkeypatch):
     monkeypatch.setattr("workflows.doctor.node_tests.MAX_NODES", 1)
     add_node(connected, "new", created="2026-02-01T00:00:00Z")

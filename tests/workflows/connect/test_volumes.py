@@ -23,10 +23,10 @@ def doctor_row(world):
 @pytest.mark.parametrize(
     ("unguarded", "choice", "key"),
     [
-        (volume("a", **NFS), 0, "volumes"),
+        pytest.param(volume("a", **NFS), 0, "volumes", marks=pytest.mark.deep),
         (volume("a", "ceph.rbd.csi.ceph.com"), 0, "storage"),
         (volume("a", local={}, storageClassName="2024", **on("host-1")), -1, "volumes"),
-        (volume("a", local={}, **on("host-1")), -1, "volumes"),
+        pytest.param(volume("a", local={}, **on("host-1")), -1, "volumes", marks=pytest.mark.deep),
     ],
     ids=["external", "entry", "class", "no class"],
 )

@@ -49,6 +49,19 @@ def check(run: Run, cluster: Installation, folder: Path, name: str) -> list[tupl
 
 OWN_NAMESPACE = {"name": "NS", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}}
 FROM_SECRET = {"name": "ARGO_NAMESPACED", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}
+FURTHER_CONTROLLERS = [
+    ({}, {"args": ["--namespaced", "--managed-namespace", "elsewhere"]}, "bad", "elsewhere"),
+    ({}, {"args": ["--namespaced", "--managed-namespace=$(NS)"], "env": [OWN_NAMESPACE]}, "bad", "programs"),
+    ({}, {"args": ["--managed-namespace", "elsewhere"]}, "good", ""),
+    ({}, {"args": ["--namespaced=false"]}, "good", ""),
+    ({}, {"env": [{"name": "ARGO_NAMESPACED", "value": "true"}]}, "bad", "programs"),
+    ({}, {"env": [FROM_SECRET]}, "unknown", "ARGO_NAMESPACED"),
+    ({"namespace": "elsewhere"}, {}, "bad", "elsewhere"),
+    ({"instanceID": "platform"}, {}, "bad", "platform"),
+    ({"data": {"instanceID": "platform"}}, {}, "bad", "platform"),
+    ({"instanceID": "platform"}, {"name": "helm", "args": ["--configmap", "helm"]}, "bad", "platform"),
+    ({"data": {"config": "a: ["}}, {}, "unknown", CONFIG_MAP),
+]
 
 
 @pytest.mark.thorough
@@ -56,18 +69,8 @@ FROM_SECRET = {"name": "ARGO_NAMESPACED", "valueFrom": {"secretKeyRef": {"name":
     ("config", "container", "result", "named"),
     [
         ({}, {"args": ["--namespaced"]}, "bad", "programs"),
-        ({}, {"args": ["--namespaced", "--managed-namespace", "elsewhere"]}, "bad", "elsewhere"),
         ({}, {"command": ["workflow-controller", "--namespaced=true", "--managed-namespace=argo"]}, "good", ""),
-        ({}, {"args": ["--namespaced", "--managed-namespace=$(NS)"], "env": [OWN_NAMESPACE]}, "bad", "programs"),
-        ({}, {"args": ["--managed-namespace", "elsewhere"]}, "good", ""),
-        ({}, {"args": ["--namespaced=false"]}, "good", ""),
-        ({}, {"env": [{"name": "ARGO_NAMESPACED", "value": "true"}]}, "bad", "programs"),
-        ({}, {"env": [FROM_SECRET]}, "unknown", "ARGO_NAMESPACED"),
-        ({"namespace": "elsewhere"}, {}, "bad", "elsewhere"),
-        ({"instanceID": "platform"}, {}, "bad", "platform"),
-        ({"data": {"instanceID": "platform"}}, {}, "bad", "platform"),
-        ({"instanceID": "platform"}, {"name": "helm", "args": ["--configmap", "helm"]}, "bad", "platform"),
-        ({"data": {"config": "a: ["}}, {}, "unknown", CONFIG_MAP),
+        *(pytest.param(*case, marks=pytest.mark.deep) for case in FURTHER_CONTROLLERS),
     ],
 )
 def test_doctor_fails_if_no_argo_controller_matches_the_namespace_and_instance_id_of_runs(
@@ -87,7 +90,7 @@ def test_doctor_fails_if_no_controller_has_the_configured_instance_id(
     assert [result for result, _ in check(run, cluster, folder, "argo-workflows")] == ["bad"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_checks_only_the_controller_with_matching_instance_id(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -104,7 +107,7 @@ def test_doctor_checks_only_the_controller_with_matching_instance_id(
     assert [result for result, _ in check(run, cluster, folder, "argo-workflows")] == ["bad"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_reports_unknown_if_controller_config_is_unreadable(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -136,6 +139,30 @@ PINNED = defaults(
     templateDefaults={"timeout": "30s"},
     templates=[{"name": "notify"}],
 )
+FURTHER_SETTINGS = [
+    ({"retentionPolicy": {"completed": 10, "failed": 3, "errored": 3}}, "unknown", "retentionPolicy"),
+    ({"namespaceParallelism": 1}, "unknown", "namespaceParallelism"),
+    ({"artifactRepository": {"archiveLogs": True}}, "unknown", "archiveLogs"),
+    ({"workflowRestrictions": {"templateReferencing": "Secure"}}, "unknown", "templateReferencing is Secure"),
+    ({"workflowRestrictions": {"TemplateReferencing": "Secure"}}, "unknown", "templateReferencing is Secure"),
+    ({"workflowRestrictions": {"templateReferencing": "Strict"}}, "good", CONFIG_MAP),
+    (defaults(shutdown="Stop"), "bad", "shutdown"),
+    (defaults(parallelism=0), "bad", "parallelism"),
+    (defaults(parallelism=1), "bad", "no round or hook"),
+    (defaults(templateDefaults={"parallelism": 1}), "bad", "no round or hook"),
+    (defaults(parallelism=2), "good", CONFIG_MAP),
+    (defaults(templates=[{"name": "report"}]), "bad", "templates[report]"),
+    (defaults(arguments={"parameters": [{"name": "workflowName"}]}), "bad", "workflowName"),
+    (defaults(hooks={"done": {"template": "notify"}}), "unknown", "hooks.done"),
+    (defaults(metrics={"prometheus": [{"when": "{{workflow.status}} == Failed"}]}), "unknown", "metrics"),
+    (defaults(synchronization={"semaphores": [{}]}), "unknown", "synchronization"),
+    (defaults(podDisruptionBudget={"minAvailable": 1}), "unknown", "podDisruptionBudget"),
+    (defaults(podSpecPatch="{}"), "unknown", "podSpecPatch"),
+    (defaults(templateDefaults={"memoize": {"key": "a"}}), "bad", "memoize"),
+    (defaults(templateDefaults={"pendingTimeout": "1m"}), "unknown", "pendingTimeout"),
+    (defaults(templateDefaults={"retryStrategy": {"affinity": {}}}), "unknown", "affinity"),
+    ({"workflowDefaults": ["spec"]}, "unknown", "workflowDefaults"),
+]
 
 
 @pytest.mark.thorough
@@ -144,28 +171,7 @@ PINNED = defaults(
     [
         (PINNED, "good", CONFIG_MAP),
         ({"retentionPolicy": {"completed": 10}}, "bad", "retentionPolicy"),
-        ({"retentionPolicy": {"completed": 10, "failed": 3, "errored": 3}}, "unknown", "retentionPolicy"),
-        ({"namespaceParallelism": 1}, "unknown", "namespaceParallelism"),
-        ({"artifactRepository": {"archiveLogs": True}}, "unknown", "archiveLogs"),
-        ({"workflowRestrictions": {"templateReferencing": "Secure"}}, "unknown", "templateReferencing is Secure"),
-        ({"workflowRestrictions": {"TemplateReferencing": "Secure"}}, "unknown", "templateReferencing is Secure"),
-        ({"workflowRestrictions": {"templateReferencing": "Strict"}}, "good", CONFIG_MAP),
-        (defaults(shutdown="Stop"), "bad", "shutdown"),
-        (defaults(parallelism=0), "bad", "parallelism"),
-        (defaults(parallelism=1), "bad", "no round or hook"),
-        (defaults(templateDefaults={"parallelism": 1}), "bad", "no round or hook"),
-        (defaults(parallelism=2), "good", CONFIG_MAP),
-        (defaults(templates=[{"name": "report"}]), "bad", "templates[report]"),
-        (defaults(arguments={"parameters": [{"name": "workflowName"}]}), "bad", "workflowName"),
-        (defaults(hooks={"done": {"template": "notify"}}), "unknown", "hooks.done"),
-        (defaults(metrics={"prometheus": [{"when": "{{workflow.status}} == Failed"}]}), "unknown", "metrics"),
-        (defaults(synchronization={"semaphores": [{}]}), "unknown", "synchronization"),
-        (defaults(podDisruptionBudget={"minAvailable": 1}), "unknown", "podDisruptionBudget"),
-        (defaults(podSpecPatch="{}"), "unknown", "podSpecPatch"),
-        (defaults(templateDefaults={"memoize": {"key": "a"}}), "bad", "memoize"),
-        (defaults(templateDefaults={"pendingTimeout": "1m"}), "unknown", "pendingTimeout"),
-        (defaults(templateDefaults={"retryStrategy": {"affinity": {}}}), "unknown", "affinity"),
-        ({"workflowDefaults": ["spec"]}, "unknown", "workflowDefaults"),
+        *(pytest.param(*case, marks=pytest.mark.deep) for case in FURTHER_SETTINGS),
     ],
 )
 def test_doctor_reports_argo_controller_settings_that_the_workflow_template_cannot_override(
@@ -177,7 +183,7 @@ def test_doctor_reports_argo_controller_settings_that_the_workflow_template_cann
     assert named in seen, seen
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("name", "value", "result"),
     [("WORKFLOW_COMPRESSION_ALGORITHM", "zstd", "unknown"), ("ALWAYS_OFFLOAD_NODE_STATUS", "true", "bad")],
@@ -189,7 +195,7 @@ def test_doctor_reports_an_argo_controller_that_uses_zstd_compression_or_node_st
     assert [(found, name in seen) for found, seen in check(run, cluster, folder, "argo-defaults")] == [(result, True)]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_fails_if_argo_workflow_defaults_add_an_exit_handler_to_a_template_that_has_none(
     run: Run, cluster: Installation, folder: Path
 ) -> None:

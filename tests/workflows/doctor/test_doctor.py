@@ -257,17 +257,35 @@ UNKNOWN: dict[str, tuple[str, Change, str, str]] = {
     "made up for": ("last-event", submitted("all"), "manually", "kubectl get workflows.argoproj.io"),
     "long ago": ("last-event", unheard("2025-01-04T00:00:00Z"), "is older than 7 days", "submit --cluster homelab"),
 }
+MAIN_PROBLEMS = (
+    "old Cluster API",
+    "no Talos provider",
+    "one gate of two",
+    "no namespace",
+    "old events",
+    "own check",
+    "fewer rights",
+    "another release",
+    "no such image",
+    "no sensor",
+    "lost event",
+    "dead holder",
+    "may not list",
+)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("result", "case"),
-    [("bad", case) for case in BAD] + [("unknown", case) for case in UNKNOWN],
-    ids=[*BAD, *UNKNOWN],
+    "case",
+    [
+        *MAIN_PROBLEMS,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in BAD | UNKNOWN if case not in MAIN_PROBLEMS),
+    ],
 )
 def test_doctor_reports_each_installation_problem_with_a_suggested_command(
-    doctor: Run, cluster: Installation, result: str, case: str
+    doctor: Run, cluster: Installation, case: str
 ) -> None:
+    result = "bad" if case in BAD else "unknown"
     name, change, seen, command = (BAD | UNKNOWN)[case]
     change(cluster)
     done = doctor("-o", "json")
@@ -278,7 +296,7 @@ def test_doctor_reports_each_installation_problem_with_a_suggested_command(
     assert done.exit_code == (Exit.REFUSED if result == "bad" else 0)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_names_the_health_patch_for_an_argo_cd_in_another_cluster(doctor: Run, cluster: Installation) -> None:
     cluster.remove("ConfigMap", "argocd-cm")
     pool, *_ = cluster.simulation.records_of_kind("MachineDeployment")
@@ -315,9 +333,9 @@ def test_doctor_with_output_format_name_lists_only_failed_checks(doctor: Run, cl
 @pytest.mark.parametrize(
     ("role", "end", "result", "seen"),
     [
-        ("os:operator", NEXT_YEAR, "good", "until 2027-01-01"),
+        pytest.param("os:operator", NEXT_YEAR, "good", "until 2027-01-01", marks=pytest.mark.deep),
         ("os:operator", datetime(2026, 1, 1, tzinfo=UTC), "bad", "its client certificate"),
-        ("os:reader", NEXT_YEAR, "bad", "os:reader"),
+        pytest.param("os:reader", NEXT_YEAR, "bad", "os:reader", marks=pytest.mark.deep),
     ],
 )
 def test_doctor_validates_role_and_expiry_of_talos_credential(
@@ -336,7 +354,7 @@ def test_doctor_validates_role_and_expiry_of_talos_credential(
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("key", "result"), [("url", "good"), ("URL", "bad")])
+@pytest.mark.parametrize(("key", "result"), [pytest.param("url", "good", marks=pytest.mark.deep), ("URL", "bad")])
 def test_doctor_requires_url_key_in_notification_secret(
     doctor: Run, cluster: Installation, folder: Path, key: str, result: str
 ) -> None:
@@ -370,7 +388,7 @@ def test_every_doctor_check_has_a_failure_test() -> None:
     assert {name for name, *_ in BAD.values()} | elsewhere == {check.name for check in CHECKS}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_output_fits_80_columns(doctor: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     cluster.remove("ServiceAccount", "capi-rollout-runner")

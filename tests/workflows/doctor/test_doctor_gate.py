@@ -96,10 +96,19 @@ CASES: dict[str, tuple[str, Change, int]] = {
     "update rolloutpermits/status": ("accounts", no_status_permission, 3),
     "could not be checked": ("self-managed", reply("/api/v1/nodes", status(403, "forbidden")), 0),
 }
+MAIN_CASES = (
+    "Binding capi-rollout-gate.default.homelab",
+    "default/homelab is not live",
+    "0.5.12",
+    "tcp-cleanup on homelab-cp-1",
+    "alice: repair",
+)
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("named", CASES)
+@pytest.mark.parametrize(
+    "named", [*MAIN_CASES, *(pytest.param(case, marks=pytest.mark.deep) for case in CASES if case not in MAIN_CASES)]
+)
 def test_doctor_names_each_broken_part_of_enforce_mode_setup(doctor: Run, cluster: Installation, named: str) -> None:
     check, change, expected = CASES[named]
     change(cluster)
@@ -107,6 +116,7 @@ def test_doctor_names_each_broken_part_of_enforce_mode_setup(doctor: Run, cluste
     assert (code, [named in row for row in rows]) == (expected, [True]), rows
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("writes_since", "code"), [(0, 3), (1, 0)])
 def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used(
     doctor: Run, cluster: Installation, writes_since: int, code: int
@@ -120,6 +130,7 @@ def test_doctor_fails_while_a_gate_override_is_unused_and_passes_once_it_is_used
     assert doctor().exit_code == code
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("year", "code"), [(2000, 0), (2999, 3)])
 def test_doctor_fails_until_an_override_has_expired(doctor: Run, cluster: Installation, year: int, code: int) -> None:
     permit_edits.override(cluster.simulation, "Cluster/homelab", expiresAt=f"{year}-01-01T00:00:00Z")
@@ -141,7 +152,7 @@ def node(name: str, labels: dict[str, str], **spec: object) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": spec, **READY}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("cordoned", "argo", "warned"),
     [

@@ -25,7 +25,11 @@ def store_credential(cluster: Installation, role: str) -> None:
 
 @pytest.mark.parametrize(
     ("role", "result", "seen"),
-    [(None, "bad", "default.homelab"), ("os:reader", "bad", "os:reader"), ("os:operator", "good", "2027-01-01")],
+    [
+        pytest.param(None, "bad", "default.homelab", marks=pytest.mark.deep),
+        ("os:reader", "bad", "os:reader"),
+        ("os:operator", "good", "2027-01-01"),
+    ],
 )
 def test_credential_row_needs_the_operator_role_and_shows_the_expiry(
     doctor: Run, cluster: Installation, folder: Path, role: str | None, result: str, seen: str

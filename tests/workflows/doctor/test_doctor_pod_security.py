@@ -37,18 +37,52 @@ def set_label(cluster: Installation, label: str) -> None:
 @pytest.mark.parametrize(
     ("label", "config", "result", "named"),
     [
-        ("enforce=baseline", {}, "good", "not needed"),
+        pytest.param("enforce=baseline", {}, "good", "not needed", marks=pytest.mark.deep),
         ("enforce=restricted", {}, "bad", "allowPrivilegeEscalation"),
-        ("warn=restricted", {}, "unknown", "executor.securityContext"),
-        ("enforce=restricted", executor({"allowPrivilegeEscalation": False}), "bad", "ALL"),
-        ("enforce=restricted", executor(MET | {"runAsUser": 0}), "bad", "runAsUser"),
-        ("enforce=restricted", executor(MET | {"capabilities": {"drop": ["ALL"], "add": ["KILL"]}}), "bad", "KILL"),
-        ("enforce=restricted", executor(MET | {"seccompProfile": {"type": "Unconfined"}}), "bad", "seccompProfile"),
-        ("enforce=restricted", executor(MET | {"runAsUser": 8737, "runAsNonRoot": True}), "good", "meets"),
-        ("enforce=restricted", {"data": {"executor": yaml.safe_dump({"securityContext": MET})}}, "good", "meets"),
-        ("enforce=restricted", {"workflowDefaults": {"spec": {"podSpecPatch": "{}"}}}, "unknown", "podSpecPatch"),
-        ("enforce=restricted", executor("none"), "unknown", "securityContext"),
-        ("enforce=restricted", {"instanceID": "other"}, "unknown", "no Deployment"),
+        pytest.param("warn=restricted", {}, "unknown", "executor.securityContext", marks=pytest.mark.deep),
+        pytest.param(
+            "enforce=restricted", executor({"allowPrivilegeEscalation": False}), "bad", "ALL", marks=pytest.mark.deep
+        ),
+        pytest.param(
+            "enforce=restricted", executor(MET | {"runAsUser": 0}), "bad", "runAsUser", marks=pytest.mark.deep
+        ),
+        pytest.param(
+            "enforce=restricted",
+            executor(MET | {"capabilities": {"drop": ["ALL"], "add": ["KILL"]}}),
+            "bad",
+            "KILL",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param(
+            "enforce=restricted",
+            executor(MET | {"seccompProfile": {"type": "Unconfined"}}),
+            "bad",
+            "seccompProfile",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param(
+            "enforce=restricted",
+            executor(MET | {"runAsUser": 8737, "runAsNonRoot": True}),
+            "good",
+            "meets",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param(
+            "enforce=restricted",
+            {"data": {"executor": yaml.safe_dump({"securityContext": MET})}},
+            "good",
+            "meets",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param(
+            "enforce=restricted",
+            {"workflowDefaults": {"spec": {"podSpecPatch": "{}"}}},
+            "unknown",
+            "podSpecPatch",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param("enforce=restricted", executor("none"), "unknown", "securityContext", marks=pytest.mark.deep),
+        pytest.param("enforce=restricted", {"instanceID": "other"}, "unknown", "no Deployment", marks=pytest.mark.deep),
     ],
 )
 def test_executor_setting_is_judged_by_the_labels_of_the_namespace(
@@ -61,6 +95,7 @@ def test_executor_setting_is_judged_by_the_labels_of_the_namespace(
     assert named in seen, seen
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("label", "restricted", "applied", "results"),
     [

@@ -93,8 +93,8 @@ ARGO = ("argoproj.io", "v1", "Workflow", "WorkflowTemplate", "CronWorkflow", "Ev
     ("api", "check", "component"),
     [
         (CAPI, "cluster-api", releases.CLUSTER_API),
-        (ARGO, "argo-workflows", releases.ARGO_WORKFLOWS),
-        (ARGO, "argo-events", releases.ARGO_EVENTS),
+        pytest.param(ARGO, "argo-workflows", releases.ARGO_WORKFLOWS, marks=pytest.mark.deep),
+        pytest.param(ARGO, "argo-events", releases.ARGO_EVENTS, marks=pytest.mark.deep),
     ],
 )
 def test_doctor_fails_on_an_unknown_api_version(

@@ -98,12 +98,14 @@ def test_controllers_that_can_move_pass(doctor: Run, cluster: Installation) -> N
     assert problems(doctor, "self-managed") == (0, [])
 
 
+@pytest.mark.deep
 def test_any_provider_counts_and_no_application_does(doctor: Run, cluster: Installation) -> None:
     pod = container("unheard-of") | PINNED
     cluster.objects += [deployment(pod, "shop"), deployment(pod, labels={"cluster.x-k8s.io/provider": "ipam-x"})]
     assert [row.split()[1] for row in problems(doctor, "self-managed")[1]] == ["metal/manager"]
 
 
+@pytest.mark.deep
 def test_taints_tie_whatever_does_not_tolerate_them(doctor: Run, cluster: Installation) -> None:
     cluster.the("Node", "cp-1")["spec"]["taints"] = [TAINT]
     cluster.the("Node", "cp-2")["spec"]["unschedulable"] = True
@@ -114,6 +116,7 @@ def test_taints_tie_whatever_does_not_tolerate_them(doctor: Run, cluster: Instal
     assert subjects == ["programs/cacppt-controller-manager", "programs/workflow-controller", "steps"]
 
 
+@pytest.mark.deep
 def test_unreadable_volumes_are_no_pass_and_hide_no_other_tie(doctor: Run, cluster: Installation) -> None:
     cluster.objects.append(deployment(claim("shared") | PINNED))
     cluster.replies["/api/v1/persistentvolumes"] = status(403, "forbidden")
@@ -122,6 +125,7 @@ def test_unreadable_volumes_are_no_pass_and_hide_no_other_tie(doctor: Run, clust
     assert "could not be checked" in unread
 
 
+@pytest.mark.deep
 def test_a_separate_management_cluster_may_pin_its_providers(doctor: Run, cluster: Installation) -> None:
     cluster.objects.append(deployment(PINNED))
     for name in ("cp-1", "cp-2", "cp-3"):

@@ -96,7 +96,7 @@ def test_doctor_suggests_a_kubectl_patch_that_sets_sync_period_on_the_cluster_ap
     assert json.loads(patch) == [{"op": "add", "path": f"/spec/template/spec/containers/1/{path}", "value": value}]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_the_deployment(
     cli: Run, cluster: Installation
 ) -> None:
@@ -111,7 +111,7 @@ def test_doctor_suggests_patching_the_core_provider_if_the_capi_operator_owns_th
     assert 'deployment: {"containers": [{"name": "manager", "args": {"--sync-period": "1m"}}]}' in row["seen"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_patches_the_provider_of_turtles_without_setting_the_flag_twice(cli: Run, cluster: Installation) -> None:
     core = cluster.the("Deployment", CORE)
     container(core)["args"] = ["--sync-period=5m"]
@@ -130,7 +130,7 @@ def test_doctor_warns_if_configured_sync_period_is_shorter_than_the_controller_f
     assert row["next"].startswith("set syncPeriod: 1m in rollout.yaml")
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_reports_not_checked_if_it_cannot_read_the_sync_period_of_a_cluster_api_controller(
     cli: Run, cluster: Installation
 ) -> None:

@@ -130,7 +130,7 @@ def test_last_step_of_a_fleet_only_pings(make_pass, cluster, outside, folder, mo
     assert (cluster.seen, outside.requests) == ([], [("GET", PING, None)])
 
 
-@pytest.mark.parametrize("receiver", ["webhook", "nobody"])
+@pytest.mark.parametrize("receiver", ["webhook", pytest.param("nobody", marks=pytest.mark.deep)])
 def test_expiry_is_announced_once_or_stops_the_ping(make_pass, doctor, cluster, outside, folder, receiver):
     cluster.apply(configured(folder, remediation={"enabled": True}, notify={"receiver": receiver}))
     authority, end = Authority(), cluster.simulation.now() + timedelta(days=3)
@@ -145,6 +145,7 @@ def test_expiry_is_announced_once_or_stops_the_ping(make_pass, doctor, cluster, 
         assert "config new" in text
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("cluster", ["kubeadm"], indirect=True)
 def test_pass_and_doctor_see_the_certificates_of_machines(make_pass, doctor, cluster):
     path = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machines"
@@ -155,6 +156,7 @@ def test_pass_and_doctor_see_the_certificates_of_machines(make_pass, doctor, clu
         assert "expired at 2020-01-01" in text
 
 
+@pytest.mark.deep
 def test_recorded_generation_is_no_lost_event(make_pass, doctor, cluster):
     cluster.simulation.wait(3600)
     run = cluster.the("Workflow", "")
@@ -166,6 +168,7 @@ def test_recorded_generation_is_no_lost_event(make_pass, doctor, cluster):
     assert problems(doctor, "last-event")[1] == []
 
 
+@pytest.mark.deep
 def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder):
     # The exit code must depend on this check alone, and this cluster is not connected.
     needing_access = dict.fromkeys(("disruptionBudgets", "localVolumes", "workloads"), False)
@@ -178,6 +181,7 @@ def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder)
     assert problems(doctor, "notify")[1] == []
 
 
+@pytest.mark.deep
 def test_doctor_says_what_stays_unreported_without_a_ping(doctor, cluster, folder):
     unreported = "without backstopPing, nobody is notified if Argo or the management cluster is down"
     assert unreported not in " ".join(doctor().stdout.split())

@@ -63,6 +63,7 @@ def test_doctor_names_the_applications_of_a_connected_cluster(doctor: Run, clust
     assert NAMED in row
 
 
+@pytest.mark.deep
 def test_doctor_warns_of_an_empty_node_without_a_taint(doctor: Run, cluster: Installation) -> None:
     cluster.objects.append(control_plane_node(1))
     code, (row,) = problems(doctor, "undrained")
@@ -70,6 +71,7 @@ def test_doctor_warns_of_an_empty_node_without_a_taint(doctor: Run, cluster: Ins
     assert "scheduled there" in row
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("waivers", "is_named"), [([], False), (["undrained-node"], True), (["undrained-node/*"], True)]
 )
@@ -83,6 +85,7 @@ def test_doctor_names_none_that_runs_drain(
     assert (NAMED in str(problems(doctor, "undrained")[1])) is is_named
 
 
+@pytest.mark.deep
 def test_unreadable_pods_are_no_pass(doctor: Run, cluster: Installation) -> None:
     cluster.objects += HARMLESS
     cluster.replies["/api/v1/pods"] = status(403, "forbidden")
@@ -90,7 +93,9 @@ def test_unreadable_pods_are_no_pass(doctor: Run, cluster: Installation) -> None
     assert "could not be read" in row
 
 
-@pytest.mark.parametrize(("provider", "is_named"), [("talos", True), ("kubeadm", False)])
+@pytest.mark.parametrize(
+    ("provider", "is_named"), [("talos", True), pytest.param("kubeadm", False, marks=pytest.mark.deep)]
+)
 def test_plan_names_them_only_if_a_talos_control_plane_rolls(
     run: Run, folder: Path, provider: str, is_named: bool
 ) -> None:

@@ -71,7 +71,11 @@ def refusal(*flags: str) -> str:
     return result.stderr
 
 
-@every_form
+@pytest.mark.parametrize(
+    "overlay",
+    ["checksums", *(pytest.param(form, marks=pytest.mark.deep) for form in FORMS if form != "checksums")],
+    indirect=True,
+)
 @pytest.mark.parametrize(
     ("path", "old", "new"),
     [
@@ -110,7 +114,8 @@ def test_edit_is_refused_if_the_config_has_changed_too() -> None:
 
 @every_form
 @pytest.mark.parametrize(
-    ("path", "old", "new"), [(WORKERS, "replicas: 2", "replicas: 7"), (CONTROL_PLANE, "-one", "-2")]
+    ("path", "old", "new"),
+    [(WORKERS, "replicas: 2", "replicas: 7"), pytest.param(CONTROL_PLANE, "-one", "-2", marks=pytest.mark.deep)],
 )
 def test_edit_of_a_value_that_the_config_sets_is_refused_after_a_later_change(path: Path, old: str, new: str) -> None:
     edit(path, old, new)
@@ -130,7 +135,16 @@ def test_change_that_nothing_tells_from_an_edit_is_exported_once_the_pools_have_
     assert run() == 0
 
 
-@every_form
+@pytest.mark.parametrize(
+    "overlay",
+    [
+        "checksums",
+        pytest.param("checksums in git", marks=pytest.mark.deep),
+        "none",
+        pytest.param("none in git", marks=pytest.mark.deep),
+    ],
+    indirect=True,
+)
 def test_edit_is_kept_once_the_config_says_the_same() -> None:
     edit(WORKERS, "replicas: 2", "replicas: 7")
     edit(SITE, "replicas: 2", "replicas: 7")
@@ -139,8 +153,18 @@ def test_edit_is_kept_once_the_config_says_the_same() -> None:
     assert run() == 0
 
 
-@pytest.mark.parametrize("overlay", ["checksums in git", "none in git"], indirect=True)
-@pytest.mark.parametrize(("bumped", "code"), [([WORKERS], 3), ([SITE], 0), ([SITE, WORKERS, CONTROL_PLANE], 0)])
+@pytest.mark.parametrize(
+    ("bumped", "code", "overlay"),
+    [
+        ([WORKERS], 3, "checksums in git"),
+        ([WORKERS], 3, "none in git"),
+        pytest.param([SITE], 0, "checksums in git", marks=pytest.mark.deep),
+        ([SITE], 0, "none in git"),
+        ([SITE, WORKERS, CONTROL_PLANE], 0, "checksums in git"),
+        pytest.param([SITE, WORKERS, CONTROL_PLANE], 0, "none in git", marks=pytest.mark.deep),
+    ],
+    indirect=["overlay"],
+)
 def test_committed_bump_is_an_edit_unless_it_includes_the_config(bumped: list[Path], code: int) -> None:
     for path in bumped:
         edit(path, "v1.35.0", "v1.35.1")
@@ -190,7 +214,14 @@ def reformatted(text: str) -> str:
     return header + yaml.safe_dump_all(yaml.safe_load_all(text), indent=4, explicit_start=True) + "".join(comments)
 
 
-@pytest.mark.parametrize("save", [lambda text: "\ufeff" + text.replace("\n", "\r\n"), reformatted, "---\n".__add__])
+@pytest.mark.parametrize(
+    "save",
+    [
+        lambda text: "\ufeff" + text.replace("\n", "\r\n"),
+        reformatted,
+        pytest.param("---\n".__add__, marks=pytest.mark.deep),
+    ],
+)
 def test_format_is_no_edit_and_hides_none(save: Callable[[str], str]) -> None:
     WORKERS.write_bytes(save(WORKERS.read_text()).encode())
     saved = WORKERS.read_bytes()

@@ -205,7 +205,7 @@ def test_applying_export_diff_with_git_equals_running_export(
     assert export(site, gitops, check=True).changes == ()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_diff_flag_prints_patch_that_git_can_apply(site: Site, gitops: Path, repository: Path) -> None:
     import sys
 

@@ -83,7 +83,7 @@ def test_export_rejects_well_known_invalid_talos_patches_even_without_talosctl(c
     assert refused(site_with(tmp_path, patches, talos)) == ([] if culprit is None else [culprit])
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.usefixtures("real")
 def test_talosctl_rejects_the_same_talos_patches_as_the_built_in_checks(tmp_path: Path) -> None:
     with talosctl.talosctl_session() as program:
@@ -177,10 +177,10 @@ def test_export_reports_skipped_validation_if_talosctl_is_missing_or_broken(
     "patch",
     [
         "machine: {install: {disc: /dev/vda}}",
-        "{apiVersion: v1alpha1, kind: WatchdogConfig}",
-        "machine: {install: {wipe: 3}}",
+        pytest.param("{apiVersion: v1alpha1, kind: WatchdogConfig}", marks=pytest.mark.deep),
+        pytest.param("machine: {install: {wipe: 3}}", marks=pytest.mark.deep),
         "machine: {kubelet: {nodeIP: {validSubnets: [10.0.0.0/99]}}}",
-        "cluster: {etcd: {advertisedSubnets: [10.0.0.0/24]}}",
+        pytest.param("cluster: {etcd: {advertisedSubnets: [10.0.0.0/24]}}", marks=pytest.mark.deep),
     ],
 )
 def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, tmp_path: Path) -> None:

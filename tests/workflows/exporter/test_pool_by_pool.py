@@ -42,7 +42,7 @@ def versions(root: Path) -> dict[str, Any]:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("order", [POOLS, POOLS[::-1]])
+@pytest.mark.parametrize("order", [POOLS, pytest.param(POOLS[::-1], marks=pytest.mark.deep)])
 def test_export_with_the_only_option_changes_the_manifests_of_just_the_named_pool(
     order: tuple[str, ...], site: Site, tmp_path: Path
 ) -> None:

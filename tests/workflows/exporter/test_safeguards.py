@@ -33,7 +33,7 @@ def test_example_has_every_safeguard() -> None:
     assert list(describe_disabled_safeguards(example())) == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_broken_daemon_set_costs_the_example_one_machine() -> None:
     run = simulate(ROOT / "rollout.yaml", changed=["homelab-workers"], faults=[Fault.broken_daemon_set()])
     assert (run.outcome, len(run.replaced)) == ("held", 1)

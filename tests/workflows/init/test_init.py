@@ -173,9 +173,9 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
     ("talos_version", "os_image", "tag"),
     [
         ("v1.5", "", "v1.12.6"),
-        ("v1.99", "", "v1.12.6"),
-        ("v1.13", "", "v1.13.0"),
-        ("v1.5", "Talos (v1.11.3)", "v1.12.6"),
+        pytest.param("v1.99", "", "v1.12.6", marks=pytest.mark.deep),
+        pytest.param("v1.13", "", "v1.13.0", marks=pytest.mark.deep),
+        pytest.param("v1.5", "Talos (v1.11.3)", "v1.12.6", marks=pytest.mark.deep),
         ("v1.13.4", "Talos (v1.12.9)", "v1.13.4"),
     ],
 )

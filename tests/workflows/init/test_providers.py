@@ -66,9 +66,13 @@ GATED_DELETE: dict[str, tuple[Callable[[Installation], object], str]] = {
     "own kubeconfig": (lambda cluster: pod(cluster)["containers"][0]["args"].append("--kubeconfig=/a"), "unknown"),
     "forbidden": (lambda cluster: cluster.replies.update({"/apis/apps/v1/deployments": status(403, "no")}), "unknown"),
 }
+MAIN_CASES = ("as exported", "stale policy", "no hook")
 
 
-@pytest.mark.parametrize("case", GATED_DELETE)
+@pytest.mark.parametrize(
+    "case",
+    [*MAIN_CASES, *(pytest.param(case, marks=pytest.mark.deep) for case in GATED_DELETE if case not in MAIN_CASES)],
+)
 def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_plane_provider(
     run: Run, community: Installation, case: str
 ) -> None:
@@ -77,7 +81,10 @@ def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_pla
     assert max(results(run, "gate-provider"), key=["good", "unknown", "bad"].index) == expected
 
 
-@pytest.mark.parametrize("configured", ["talos", "kubeadm", "other"])
+@pytest.mark.parametrize(
+    "configured",
+    ["talos", pytest.param("kubeadm", marks=pytest.mark.deep), pytest.param("other", marks=pytest.mark.deep)],
+)
 def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_installed_one(
     run: Run, community: Installation, folder: Path, configured: str
 ) -> None:
@@ -110,7 +117,15 @@ def test_init_command_configures_only_the_workers_if_the_control_plane_kind_is_u
     assert run("export", "--site", "new.yaml").exit_code == 0
 
 
-@pytest.mark.parametrize("command", ["status", "plan", "brake --yes", "rehearse --from-cluster"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "status",
+        pytest.param("plan", marks=pytest.mark.deep),
+        pytest.param("brake --yes", marks=pytest.mark.deep),
+        pytest.param("rehearse --from-cluster", marks=pytest.mark.deep),
+    ],
+)
 def test_cli_commands_print_the_kind_of_the_control_plane_if_it_is_unsupported(
     run: Run, community: Installation, folder: Path, command: str
 ) -> None:
@@ -135,7 +150,9 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     assert (entry["name"], entry["rollout"]["strategy"]["rollingUpdate"]["maxUnavailable"]) == ("gpu", 1)
 
 
-@pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 0), ("other", 3)])
+@pytest.mark.parametrize(
+    ("provider", "code"), [pytest.param("talos-community", 0, marks=pytest.mark.deep), ("kubeadm", 0), ("other", 3)]
+)
 def test_rehearse_command_refuses_only_an_unsupported_control_plane(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:

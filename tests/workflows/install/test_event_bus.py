@@ -44,6 +44,7 @@ def test_only_the_accounts_of_the_trigger_move_and_no_role_does(tmp_path: Path) 
     assert {subject["name"] for subject in subjects if subject["namespace"] == "argo-events"} == OF_THE_TRIGGER
 
 
+@pytest.mark.deep
 def test_doctor_finds_the_trigger_and_its_rights_beside_the_bus(run: Run, folder: Path) -> None:
     management = Installation(configured(folder))
     result = run("doctor", "-o", "json", "--kubeconfig", str(kubeconfig(folder / "config", management.url)))
@@ -53,7 +54,9 @@ def test_doctor_finds_the_trigger_and_its_rights_beside_the_bus(run: Run, folder
     assert "Sensor argo-events/capi-rollout is ready" in result.stdout
 
 
-@pytest.mark.parametrize("namespace", ["argo-events", "programs"], ids=["usual", "of the controller"])
+@pytest.mark.parametrize(
+    "namespace", ["argo-events", pytest.param("programs", marks=pytest.mark.deep)], ids=["usual", "of the controller"]
+)
 def test_install_uses_the_bus_of_argo_events(install: Run, cluster: Installation, namespace: str) -> None:
     cluster.the("EventBus", "default")["metadata"]["namespace"] = namespace
     assert install("--no-apply", "--yes").exit_code == 0

@@ -162,6 +162,17 @@ VERDICTS = {
     "clusters.storage.kind": [(REMOVED, rejected), ("longhorn", storage_unreadable)],
     "clusters.storage.disks": [(REMOVED, rejected), ("kept", disks_shown)],
 }
+MAIN_KEYS = (
+    "enforce",
+    "protect",
+    "preconditions.allVolumes",
+    "preconditions.workloads",
+    "clusters.name",
+    "clusters.controlPlaneProvider",
+    "clusters.storage",
+    "clusters.storage.kind",
+    "clusters.storage.disks",
+)
 WITH_KUBEADM = {
     "clusters.controlPlaneProvider": [("talos-community", gate_down)],
 }
@@ -189,9 +200,12 @@ def edited(config, path, value):
 
 @pytest.mark.parametrize(
     ("cluster", "verdicts"),
-    [("talos", VERDICTS), ("kubeadm", WITH_KUBEADM)],
+    [
+        pytest.param("talos", {key: VERDICTS[key] for key in MAIN_KEYS}, id="talos"),
+        pytest.param("talos", VERDICTS, id="talos, every key", marks=pytest.mark.deep),
+        pytest.param("kubeadm", WITH_KUBEADM, id="kubeadm"),
+    ],
     indirect=["cluster"],
-    ids=["talos", "kubeadm"],
 )
 def test_no_key_costs_a_safeguard_in_silence(run, install, cluster, folder, monkeypatch, verdicts):
     cluster.provider_pod["containers"][0]["args"] = ["--sync-period=1m"]

@@ -13,7 +13,7 @@ from workflows.install.setup import select_rows_to_show
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("command", ["init", "install --no-apply --no-connect"])
+@pytest.mark.parametrize("command", ["init", pytest.param("install --no-apply --no-connect", marks=pytest.mark.deep)])
 def test_warning_of_six_clusters_is_printed_once(run, cluster, monkeypatch, command):
     discover = found.discover_clusters
 

@@ -74,15 +74,19 @@ def disabled_namespace(cluster):
     )
 
 
-@pytest.mark.parametrize("bundle", [False, True])
 @pytest.mark.parametrize(
-    ("keys", "edit", "expected"),
+    ("keys", "edit", "expected", "bundle"),
     [
-        ({}, unknown_release, Exit.REFUSED),
-        ({}, disabled_namespace, Exit.REFUSED),
-        ({"name": "misspelt"}, None, Exit.REFUSED),
-        ({"controlPlaneProvider": "kubeadm"}, None, Exit.REFUSED),
-        ({"exempt": {"controlPlane": True}}, unknown_release, Exit.DONE),
+        pytest.param({}, unknown_release, Exit.REFUSED, False, marks=pytest.mark.deep),
+        ({}, unknown_release, Exit.REFUSED, True),
+        ({}, disabled_namespace, Exit.REFUSED, False),
+        pytest.param({}, disabled_namespace, Exit.REFUSED, True, marks=pytest.mark.deep),
+        pytest.param({"name": "misspelt"}, None, Exit.REFUSED, False, marks=pytest.mark.deep),
+        ({"name": "misspelt"}, None, Exit.REFUSED, True),
+        ({"controlPlaneProvider": "kubeadm"}, None, Exit.REFUSED, False),
+        pytest.param({"controlPlaneProvider": "kubeadm"}, None, Exit.REFUSED, True, marks=pytest.mark.deep),
+        pytest.param({"exempt": {"controlPlane": True}}, unknown_release, Exit.DONE, False, marks=pytest.mark.deep),
+        ({"exempt": {"controlPlane": True}}, unknown_release, Exit.DONE, True),
     ],
 )
 def test_gate_that_cannot_work_as_the_file_says_is_a_failure(install, cluster, kubectl, keys, edit, expected, bundle):

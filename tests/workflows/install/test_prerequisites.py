@@ -36,7 +36,7 @@ def assert_in_order(text: str) -> None:
     assert places == sorted(places)
 
 
-@pytest.mark.parametrize("applies", ["--apply", "--no-apply"])
+@pytest.mark.parametrize("applies", ["--apply", pytest.param("--no-apply", marks=pytest.mark.deep)])
 def test_install_lists_all_upgrades_in_order_and_changes_nothing(
     install: Run, cluster: Installation, folder: Path, applies: str
 ) -> None:
@@ -48,7 +48,9 @@ def test_install_lists_all_upgrades_in_order_and_changes_nothing(
     assert {request.split()[0] for request in cluster.seen if "/selfsubjectaccessreviews" not in request} == {"GET"}
 
 
-@pytest.mark.parametrize("version", ["3.7.18", "4.1.2", "4.99.0"])
+@pytest.mark.parametrize(
+    "version", ["3.7.18", pytest.param("4.1.2", marks=pytest.mark.deep), pytest.param("4.99.0", marks=pytest.mark.deep)]
+)
 def test_a_warning_about_argo_does_not_stop_install(install: Run, cluster: Installation, version: str) -> None:
     running(cluster, workflow=version)
     result = install("--no-apply", "--yes")
@@ -64,11 +66,11 @@ def test_init_lists_the_same_upgrades(run: Run, cluster: Installation) -> None:
 @pytest.mark.parametrize(
     ("controller", "version", "advice"),
     [
-        ("capi", "1.6.8", "first to at most 1.9,"),
+        pytest.param("capi", "1.6.8", "first to at most 1.9,", marks=pytest.mark.deep),
         ("capi", "1.8.0", "to 1.11, and no further"),
         ("capi", "1.9.11", "in one step to at most 1.12,"),
         ("workflow", "3.6.19", "to 3.7.18 "),
-        ("workflow", "4.1.1", "to 4.1.2 "),
+        pytest.param("workflow", "4.1.1", "to 4.1.2 ", marks=pytest.mark.deep),
         ("controller", "1.9.5", "to 1.9.6 "),
     ],
 )
@@ -111,6 +113,7 @@ def test_gate_is_not_installed_for_an_old_provider(run: Run, install: Run, clust
     assert not Path("overlay").exists()
 
 
+@pytest.mark.deep
 def test_other_failed_checks_are_shown_before_the_question(run: Run, install: Run, cluster: Installation) -> None:
     assert run("init", *IMAGE).exit_code == 0
     assert "[pod-security]" not in install("--no-apply").stderr
@@ -122,7 +125,7 @@ def test_other_failed_checks_are_shown_before_the_question(run: Run, install: Ru
     assert "[pod-security]" in result.stderr
 
 
-@pytest.mark.parametrize("applies", ["--apply", "--no-apply"])
+@pytest.mark.parametrize("applies", ["--apply", pytest.param("--no-apply", marks=pytest.mark.deep)])
 def test_kustomization_that_moves_the_permit_is_refused(install: Run, applies: str) -> None:
     own = Path("overlay/management/capi-rollout/kustomization.yaml")
     own.parent.mkdir(parents=True)
@@ -206,7 +209,9 @@ def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, in
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("command", ["init", "install --no-apply --no-connect --yes"])
+@pytest.mark.parametrize(
+    "command", ["init", pytest.param("install --no-apply --no-connect --yes", marks=pytest.mark.deep)]
+)
 def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, folder, command):
     output = run(*command.split(), "--image", "registry.test/lab/guards:1").stderr
     assert (output.count("the backstop starts a run"), output.count("nobody would be notified")) == (1, 1)
@@ -214,6 +219,7 @@ def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, 
     assert load(folder / "rollout.yaml").backstop_mode == "continue"
 
 
+@pytest.mark.deep
 def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_are_off(run, install):
     run("init", *IMAGE)
     assert "safeguards that are off" not in install("--no-apply").stderr
@@ -221,6 +227,7 @@ def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_are_off(r
     assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr
 
 
+@pytest.mark.deep
 def test_no_apply_says_what_is_gated(run: Run, install: Run, cluster: Installation) -> None:
     run("init", *IMAGE)
     assert "Nothing is gated until the manifests are applied" in install("--no-apply", "--yes").stderr
@@ -236,6 +243,7 @@ def test_no_apply_says_what_is_gated(run: Run, install: Run, cluster: Installati
     assert "The gate is installed already" in install("--no-apply", "--yes").stderr
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("kind", "off"), [("MetalMachine", ["preconditions.hosts"]), ("DevMachine", [])])
 def test_status_misses_the_host_check_only_for_a_provider_that_has_one(
     run: Run, cluster: Installation, monkeypatch: pytest.MonkeyPatch, kind: str, off: list[str]

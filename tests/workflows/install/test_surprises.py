@@ -97,7 +97,7 @@ def test_install_warns_of_replaced_machines_before_it_asks(install):
     assert "v1.35.1" not in manifest.read_text()
 
 
-@pytest.mark.parametrize("has_crd", [False, True])
+@pytest.mark.parametrize("has_crd", [pytest.param(False, marks=pytest.mark.deep), True])
 def test_plain_install_after_no_apply_writes_the_files_and_applies_nothing(install, cluster, monkeypatch, has_crd):
     monkeypatch.setattr("workflows.init.management.is_crd_established", lambda _: has_crd)
     assert install("--no-apply", "--yes").exit_code == 0

@@ -40,7 +40,7 @@ def test_export_names_the_steps_for_a_new_gate_once(run, cluster):
     assert PATCH_COMMAND not in run("export").stderr
 
 
-@pytest.mark.parametrize("tag", ["1", "2"])
+@pytest.mark.parametrize("tag", [pytest.param("1", marks=pytest.mark.deep), "2"])
 def test_new_backstop_needs_no_edit_of_a_kustomization_that_is_as_it_was_exported(run, cluster, tag):
     export_in_watch_mode(run, image=CONFIG["image"] | {"tag": tag})
     assert run("export", "--image").exit_code == 0

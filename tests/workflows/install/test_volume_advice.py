@@ -18,7 +18,7 @@ def world(install, cluster, monkeypatch):
     return cluster.simulation
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
     assert printed_lines(run("explain").stdout)
     world.change_pool_spec("homelab-cp", config="2")
@@ -27,7 +27,7 @@ def test_explain_omits_the_volumes_that_the_rollout_does_not_reach(run, world):
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("is_pending", [True, False])
+@pytest.mark.parametrize("is_pending", [True, pytest.param(False, marks=pytest.mark.deep)])
 def test_every_command_prints_the_same_choices_on_separate_lines(run, world, is_pending):
     if is_pending:
         world.change_pool_spec("homelab-workers", config="2")

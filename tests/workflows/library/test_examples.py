@@ -62,7 +62,7 @@ def test_program_adds_its_own_steps_and_changes_nothing_else_in_the_template(
     assert built == template
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("example", ["own_steps", "inserted_steps"])
 def test_argo_lint_accepts_example_output(
     example: str, request: pytest.FixtureRequest, tool: Callable[[str], str], tmp_path: Path
@@ -75,7 +75,7 @@ def test_argo_lint_accepts_example_output(
     assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_call_in_the_docstring_of_the_own_steps_example_exports_its_hooks(
     site: workflows.Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

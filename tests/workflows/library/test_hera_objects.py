@@ -56,7 +56,9 @@ def test_public_hera_objects_have_the_same_content_as_the_exported_manifests(exp
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("inner", [hera.Steps, None, hera.DAG])
+@pytest.mark.parametrize(
+    "inner", [hera.Steps, pytest.param(None, marks=pytest.mark.deep), pytest.param(hera.DAG, marks=pytest.mark.deep)]
+)
 def test_library_can_be_used_inside_callers_hera_context_without_side_effects(
     inner: Any, expected: list[Any], tmp_path: Path
 ) -> None:
@@ -102,7 +104,7 @@ def test_export_calls_neither_pre_build_hooks_nor_the_token_callback_set_in_hera
     assert render_overlay(SITE) == FILES
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_library_builds_identical_hera_objects_in_concurrent_threads(expected: list[Any]) -> None:
     with ThreadPoolExecutor(3) as pool:
         assert list(pool.map(lambda _: contents(), range(3))) == [expected] * 3

@@ -16,7 +16,9 @@ import yaml
 from hera.workflows import DAG, CronWorkflow, Parameter, Steps, Workflow, WorkflowTemplate, script
 
 import workflows
+from guards.exits import Exit
 from guards.flags import BadInput, read_submit_parameters
+from guards.runner.submitter import submitted_run_name
 from tests.guards.library.test_recorded import Recording
 from tests.guards.runner.test_submitter import INPUTS
 from tests.support.cli.fakeapi import FakeApi, kubeconfig
@@ -90,6 +92,29 @@ def test_tasks_share_one_template_with_the_documented_account_and_outputs() -> N
     assert template["serviceAccountName"] == "capi-rollout-submitter"
     assert [each["name"] for each in template["outputs"]["parameters"]] == ["run", "exit-code", "findings"]
     assert all("default" in each["valueFrom"] for each in template["outputs"]["parameters"]), "also after a failure"
+
+
+@pytest.mark.thorough
+def test_argo_retries_a_killed_step_and_only_its_attempts_share_a_run() -> None:
+    built = in_steps().to_dict()
+    (call,), *_ = part(built, "all")["steps"]
+    template = part(built, call["template"])
+    declared = {each["name"]: each.get("value", "") for each in template["inputs"]["parameters"]}
+
+    def run_of(node: str, uid: str = "u-1") -> str:
+        tags = {"{{node.name}}": node, "{{workflow.uid}}": uid}
+        tags |= {"{{workflow.name}}": "own", "{{workflow.namespace}}": "argo"}
+        inputs = {name: tags.get(value, value) for name, value in (declared | arguments(call)).items()}
+        return submitted_run_name(read_submit_parameters(inputs))
+
+    first = run_of("own[0].staging(0)")
+    assert run_of("own[0].staging(1)") == first
+    assert first not in (run_of("own[1].staging(0)"), run_of("own[0].staging(0)", uid="resubmitted"))
+
+    retry = template["retryStrategy"]
+    codes = json.loads(retry["expression"].partition(" in ")[2])
+    assert (retry["retryPolicy"], int(retry["limit"]) > 0) == ("Always", True)
+    assert (137 in codes, Exit.REFUSED in codes) == (True, False)
 
 
 INVALID: dict[str, Callable[[], object]] = {
@@ -331,7 +356,9 @@ def with_added_step(repository: Path, tmp_path: Path, request: pytest.FixtureReq
 
 
 WITH_AND_WITHOUT_SAFEGUARDS = pytest.mark.parametrize(
-    "with_added_step", ["rollout.yaml", "tests/support/defaults/rollout.yaml"], indirect=True
+    "with_added_step",
+    ["rollout.yaml", pytest.param("tests/support/defaults/rollout.yaml", marks=pytest.mark.deep)],
+    indirect=True,
 )
 
 
@@ -350,7 +377,7 @@ def test_step_that_the_manual_adds_is_exported_between_the_two_scopes(with_added
     assert part(exported, calls[-3]["template"])["serviceAccountName"] in accounts
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @WITH_AND_WITHOUT_SAFEGUARDS
 def test_argo_lint_accepts_the_step_that_the_manual_adds(with_added_step: Path, tool: Any) -> None:
     lint = [tool("argo"), "lint", "--offline", "--strict", "--no-color", str(with_added_step)]
@@ -358,7 +385,7 @@ def test_argo_lint_accepts_the_step_that_the_manual_adds(with_added_step: Path, 
     assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, repository: Path) -> None:
     programs = [manual, *(Path(__file__).with_name(name) for name in ("typed_program.py", "typed_site.py"))]
     command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", *map(str, programs)]
@@ -368,7 +395,9 @@ def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, r
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("manual")
-@pytest.mark.parametrize("build", [in_steps, in_a_dag, "examples/staged_upgrade.py"])
+@pytest.mark.parametrize(
+    "build", [in_steps, in_a_dag, pytest.param("examples/staged_upgrade.py", marks=pytest.mark.deep)]
+)
 def test_argo_lint_accepts_workflows_with_rollout_steps(build: Any, repository: Path, tool: Any) -> None:
     built = build() if callable(build) else runpy.run_path(str(repository / build))["template"]
     Path("own.yaml").write_text(built.to_yaml())

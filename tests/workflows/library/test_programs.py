@@ -42,9 +42,21 @@ ADDED = {
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("added", ADDED)
-@pytest.mark.parametrize("in_the_file", [None, {BEFORE: [NOTIFY]}], ids=["alone", "beside a hook of the file"])
-def test_cli_export_refuses_to_drop_the_hooks_of_a_program(added: str, in_the_file: Any, run: Run) -> None:
+@pytest.mark.parametrize(
+    ("where", "added"),
+    [
+        ("alone", "function"),
+        pytest.param("beside a hook of the file", "function", marks=pytest.mark.deep),
+        pytest.param("alone", "template", marks=pytest.mark.deep),
+        ("beside a hook of the file", "template"),
+        ("alone", "reference"),
+        pytest.param("beside a hook of the file", "reference", marks=pytest.mark.deep),
+        pytest.param("alone", "one pool", marks=pytest.mark.deep),
+        ("beside a hook of the file", "one pool"),
+    ],
+)
+def test_cli_export_refuses_to_drop_the_hooks_of_a_program(added: str, where: str, run: Run) -> None:
+    in_the_file = None if where == "alone" else {BEFORE: [NOTIFY]}
     export(Site.load(written(Path.cwd(), in_the_file)).with_hooks(**ADDED[added]), ".")
     before = files()
     done = run("export")
@@ -128,6 +140,7 @@ CALLS: dict[str, Callable[[Any], object]] = {
     "within_budget scope": lambda wrong: guards.within_budget(RECORDED.cluster(), scope=wrong),
     "wait_until_settled timeout": lambda wrong: guards.wait_until_settled(RECORDED.cluster(), timeout=wrong),
 }
+MAIN_CALLS = ("Site.load", "rollout value", "submit site", "submit cluster", "preflight value")
 
 
 @pytest.fixture(scope="module")
@@ -146,7 +159,9 @@ def own_server(folder: Path) -> Iterator[None]:
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("own_server")
-@pytest.mark.parametrize("call", CALLS)
+@pytest.mark.parametrize(
+    "call", [*MAIN_CALLS, *(pytest.param(call, marks=pytest.mark.deep) for call in CALLS if call not in MAIN_CALLS)]
+)
 def test_error_is_short_whatever_wrong_object_is_passed(call: str, large_objects: dict[str, Any]) -> None:
     too_long = {}
     for kind, wrong in large_objects.items():
@@ -175,7 +190,11 @@ def test_hera_workflow_is_the_same_for_every_user(monkeypatch: pytest.MonkeyPatc
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("hook", [announce, Hook(name="other", python=announce)], ids=["function", "Hook"])
-@pytest.mark.parametrize("site", [EXAMPLE, SITE.with_hooks(before_machine=[announce])], ids=["absent", "configured"])
+@pytest.mark.parametrize(
+    "site",
+    [EXAMPLE, pytest.param(SITE.with_hooks(before_machine=[announce]), marks=pytest.mark.deep)],
+    ids=["absent", "configured"],
+)
 def test_run_hook_takes_the_function_itself(site: Any, hook: Any) -> None:
     assert run_hook(site, BEFORE, hook, {"node": "w1"}).result == "ticket for w1"
 
@@ -200,8 +219,8 @@ def with_runner(folder: Path, signature: str, body: str = "return node") -> Path
     "signature",
     [
         "(node: str) -> str",
-        "(node: Annotated[str, Parameter(description='The Node')])",
-        "(node: str, pool: str = '')",
+        pytest.param("(node: Annotated[str, Parameter(description='The Node')])", marks=pytest.mark.deep),
+        pytest.param("(node: str, pool: str = '')", marks=pytest.mark.deep),
         "(node: str) -> Annotated[str, Parameter(name='ticket')]",
     ],
 )

@@ -48,7 +48,9 @@ def test_hook_that_opts_in_to_drills_gets_dry_run(given: dict[str, str], tmp_pat
     assert (done.exit_code, done.result) == (0, given.get("dry_run", ""))
 
 
-@pytest.mark.parametrize("module", ["rich", "mine", "workflows"])
+@pytest.mark.parametrize(
+    "module", [pytest.param("rich", marks=pytest.mark.deep), pytest.param("mine", marks=pytest.mark.deep), "workflows"]
+)
 def test_hook_cannot_import_what_its_pod_would_lack(module: str, tmp_path: Path) -> None:
     code = "@script()\ndef hook(node):\n    import kubernetes, requests\n    __import__(node)"
     done = run_hook(written(tmp_path, {BEFORE: [MINE]}, code), BEFORE, "mine", {"node": module})

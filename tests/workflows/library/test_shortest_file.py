@@ -26,7 +26,7 @@ def file(tmp_path: Path) -> Path:
     return tmp_path / "rollout.yaml"
 
 
-@pytest.fixture(params=["file", "Site"])
+@pytest.fixture(params=["file", pytest.param("Site", marks=pytest.mark.deep)])
 def shortest(request: pytest.FixtureRequest, file: Path) -> Path | Site:
     return file if request.param == "file" else Site.model_validate(yaml.safe_load(SHORTEST))
 
@@ -61,6 +61,7 @@ def test_release_that_breaks_a_daemon_set_costs_one_machine(shortest: Path | Sit
     assert (run.outcome, run.replaced) == ("held", ("lab-cp-1",))
 
 
+@pytest.mark.deep
 def test_power_loss_gives_no_warning_about_preconditions_which_a_test_cannot_change(file: Path) -> None:
     run = simulate(file, faults=[Fault.power_off("lab-workers-3", at="1m")])
     assert (run.outcome, run.pools) == ("failed", ("control-plane",) * 3)
@@ -70,8 +71,8 @@ def test_power_loss_gives_no_warning_about_preconditions_which_a_test_cannot_cha
     ("keys", "expected"),
     [
         ("", (True, True)),
-        ("preconditions: {workloads: false, nodeTest: false}", (True, False)),
-        ("enforce: false", (False, False)),
+        pytest.param("preconditions: {workloads: false, nodeTest: false}", (True, False), marks=pytest.mark.deep),
+        pytest.param("enforce: false", (False, False), marks=pytest.mark.deep),
     ],
 )
 def test_rehearsal_and_its_snapshot_lack_only_what_the_file_turns_off(
@@ -83,6 +84,7 @@ def test_rehearsal_and_its_snapshot_lack_only_what_the_file_turns_off(
     assert safeguards(rehearsed("--snapshot", snapshot)) == expected
 
 
+@pytest.mark.deep
 def test_shortest_snapshot_has_the_safeguards(tmp_path: Path) -> None:
     snapshot = tmp_path / "snapshot.yaml"
     snapshot.write_text("{cluster: lab, controlPlane: {name: cp}, workers: [{name: w, replicas: 2}]}")

@@ -85,10 +85,12 @@ def test_function_that_was_never_called_is_listed(site):
     assert "afterMachine hook a" in run.not_simulated
 
 
+@pytest.mark.deep
 def test_new_node_names_are_listed_for_hooks(site):
     assert "reuse of Node names" in simulate(site(hooks={"afterMachine": [hook("a")]}), changed=[]).not_simulated
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("enforce", [False, True])
 def test_windows_are_left_out_only_in_watch_mode(site, enforce):
     run = simulate(site(enforce=enforce, windows=["sat 22:00 6h"]), changed=[])
@@ -99,7 +101,10 @@ def listed(run, word):
     return [entry for entry in run.not_simulated if word in entry]
 
 
-@pytest.mark.parametrize(("victims", "is_lost"), [(["lab-cp-3"], False), (["lab-cp-2", "lab-cp-3"], True)])
+@pytest.mark.parametrize(
+    ("victims", "is_lost"),
+    [pytest.param(["lab-cp-3"], False, marks=pytest.mark.deep), (["lab-cp-2", "lab-cp-3"], True)],
+)
 def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site, victims, is_lost):
     run = simulate(site(), faults=[Fault.power_off(name, at="1m") for name in victims], **ONE)
     assert bool(listed(run, "etcd lost its quorum")) is is_lost
@@ -110,16 +115,23 @@ def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site,
     ("config", "arguments", "reason"),
     [
         ({}, {}, None),
-        ({"enforce": False}, {}, None),
+        pytest.param({"enforce": False}, {}, None, marks=pytest.mark.deep),
         ({}, {"changed": ["web"]}, "only workers"),
-        ({"backstop": "continue"}, {"changed": ["web"]}, "only workers"),
-        ({"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None),
-        ({"backstop": "all"}, {"changed": []}, "no machine"),
-        ({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false"),
-        ({"events": {"enabled": False}}, {}, "events are off"),
-        ({"events": {"enabled": False}, "backstop": True}, {}, None),
-        ({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters"),
-        ({}, {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}}, "other parameters"),
+        pytest.param({"backstop": "continue"}, {"changed": ["web"]}, "only workers", marks=pytest.mark.deep),
+        pytest.param(
+            {"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None, marks=pytest.mark.deep
+        ),
+        pytest.param({"backstop": "all"}, {"changed": []}, "no machine", marks=pytest.mark.deep),
+        pytest.param({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false", marks=pytest.mark.deep),
+        pytest.param({"events": {"enabled": False}}, {}, "events are off", marks=pytest.mark.deep),
+        pytest.param({"events": {"enabled": False}, "backstop": True}, {}, None, marks=pytest.mark.deep),
+        pytest.param({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters", marks=pytest.mark.deep),
+        pytest.param(
+            {},
+            {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}},
+            "other parameters",
+            marks=pytest.mark.deep,
+        ),
     ],
 )
 def test_run_that_nothing_would_start_is_listed(site, config, arguments, reason):
@@ -127,6 +139,7 @@ def test_run_that_nothing_would_start_is_listed(site, config, arguments, reason)
     assert [reason in entry for entry in listed(run, "submit")] == ([True] if reason else [])
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("approve_after", ["5m", None])
 def test_approval_is_listed_if_the_simulation_gives_it(site, approve_after):
     run = simulate(site(approval={"afterFirstMachine": True}), approve_after=approve_after, **TWO)
@@ -136,19 +149,20 @@ def test_approval_is_listed_if_the_simulation_gives_it(site, approve_after):
 @pytest.mark.parametrize(
     ("config", "expected"),
     [
-        ({}, ["BMC"]),
-        (
+        pytest.param({}, ["BMC"], marks=pytest.mark.deep),
+        pytest.param(
             {
                 "cluster": {
                     "infrastructure": METAL | {"machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
                 }
             },
             [],
+            marks=pytest.mark.deep,
         ),
-        ({"hosts": {"rebootFreed": True}}, ["Talos credential"]),
+        pytest.param({"hosts": {"rebootFreed": True}}, ["Talos credential"], marks=pytest.mark.deep),
         ({"remediation": {"enabled": True}}, ["BMC", "Talos credential"]),
-        ({"preconditions": only(workloads=True)}, ["connect", "BMC"]),
-        ({"checks": CHECKS}, ["connect", "BMC"]),
+        pytest.param({"preconditions": only(workloads=True)}, ["connect", "BMC"], marks=pytest.mark.deep),
+        pytest.param({"checks": CHECKS}, ["connect", "BMC"], marks=pytest.mark.deep),
     ],
 )
 def test_preparations_that_need_a_person_are_listed(site, config, expected):
@@ -252,10 +266,20 @@ def test_remediation_only_reboots_unless_the_file_asks_for_more(site):
     ("keys", "arguments", "warning"),
     [
         ({"image": {"name": "registry.example.org/guards", "tag": "1"}}, {}, "export warns: .*placeholder"),
-        ({"enforce": False, "cluster": {"workerOrder": ["web"]}}, {}, "export warns: workerOrder"),
-        ({"argo": {"deadline": "25m"}}, {}, "a real run may not finish"),
-        ({}, {"parameters": {"remediate": "reboot"}}, "no effect"),
-        ({"checks": CHECKS} | WINDOW, {"faults": [Fault.power_off("web-1", at="1h")]}, "may forbid.*check shop"),
+        pytest.param(
+            {"enforce": False, "cluster": {"workerOrder": ["web"]}},
+            {},
+            "export warns: workerOrder",
+            marks=pytest.mark.deep,
+        ),
+        pytest.param({"argo": {"deadline": "25m"}}, {}, "a real run may not finish", marks=pytest.mark.deep),
+        pytest.param({}, {"parameters": {"remediate": "reboot"}}, "no effect", marks=pytest.mark.deep),
+        pytest.param(
+            {"checks": CHECKS} | WINDOW,
+            {"faults": [Fault.power_off("web-1", at="1h")]},
+            "may forbid.*check shop",
+            marks=pytest.mark.deep,
+        ),
         ({}, {"changed": [], "faults": [Fault.power_off("web-1")]}, "noticed that web-1 is off"),
     ],
 )
@@ -274,7 +298,10 @@ def read_files(folder):
 
 @pytest.mark.parametrize(
     ("keys", "warning"),
-    [(NEW_IMAGE, "export fails: .* pins .* at 0.3.0"), ({"secrets": ["a.sops.yaml"]}, "yours and lacks:\ngenerators")],
+    [
+        (NEW_IMAGE, "export fails: .* pins .* at 0.3.0"),
+        pytest.param({"secrets": ["a.sops.yaml"]}, "yours and lacks:\ngenerators", marks=pytest.mark.deep),
+    ],
 )
 def test_conflict_with_the_overlay_causes_a_warning_and_no_write(site, tmp_path, keys, warning):
     export(site(), tmp_path)
@@ -285,6 +312,7 @@ def test_conflict_with_the_overlay_causes_a_warning_and_no_write(site, tmp_path,
     assert read_files(tmp_path) == files_before
 
 
+@pytest.mark.deep
 def test_outdated_overlay_without_the_optional_drill_causes_no_warning(site, tmp_path, recwarn):
     export(site(), tmp_path)
     path = tmp_path / "overlay/management/argo-workflows/kustomization.yaml"
@@ -295,6 +323,7 @@ def test_outdated_overlay_without_the_optional_drill_causes_no_warning(site, tmp
     assert not recwarn.list
 
 
+@pytest.mark.deep
 def test_variant_of_the_config_is_not_compared_with_the_overlay(site, tmp_path, recwarn):
     second_file = site(**NEW_IMAGE).rename(tmp_path / "variant.yaml")
     export(site(), tmp_path)
@@ -313,9 +342,17 @@ ROOK = {"storage": [{"kind": "rook", "disks": "wiped"}], "argo": {"deadline": "1
     ("cluster", "keys", "pool", "warning"),
     [
         (LARGE_POOL, SHORT_DEADLINE, "web", "about 20h .* set argo.deadline to 30h"),
-        (LARGE_POOL, SHORT_DEADLINE | {"enforce": False}, "web", "about 20h .* unsupervised"),
-        (LARGE_CONTROL_PLANE, SHORT_DEADLINE, "cp", "about 2h30m"),
-        ({"workers": [{"name": "web", "replicas": 150}]}, ROOK, "web", "has room .* of the 150 machines"),
+        pytest.param(
+            LARGE_POOL, SHORT_DEADLINE | {"enforce": False}, "web", "about 20h .* unsupervised", marks=pytest.mark.deep
+        ),
+        pytest.param(LARGE_CONTROL_PLANE, SHORT_DEADLINE, "cp", "about 2h30m", marks=pytest.mark.deep),
+        pytest.param(
+            {"workers": [{"name": "web", "replicas": 150}]},
+            ROOK,
+            "web",
+            "has room .* of the 150 machines",
+            marks=pytest.mark.deep,
+        ),
     ],
 )
 def test_limits_are_judged_by_the_configured_replicas(site, cluster, keys, pool, warning):
@@ -324,6 +361,7 @@ def test_limits_are_judged_by_the_configured_replicas(site, cluster, keys, pool,
         assert simulate(site(cluster, **keys), pools={pool: size}, changed=[pool])
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("exempt", "changed"), [([], ["db"]), (["web"], ["db", "web"])])
 def test_pool_that_the_run_does_not_roll_counts_against_no_limit(site, recwarn, exempt, changed):
     config = site(LARGE_POOL | {"exempt": {"machineDeployments": exempt}}, **SHORT_DEADLINE)
@@ -331,6 +369,7 @@ def test_pool_that_the_run_does_not_roll_counts_against_no_limit(site, recwarn, 
     assert not recwarn.list
 
 
+@pytest.mark.deep
 def test_only_a_fault_without_effect_is_said_to_have_never_happened(site):
     faults = [Fault.never_boots("web-1"), Fault.power_off("web-2", at="10m")]
     with pytest.warns(UserWarning, match="power_off web-2 never happened") as caught:
@@ -341,6 +380,7 @@ def test_only_a_fault_without_effect_is_said_to_have_never_happened(site):
     assert "fault never_boots web-1" not in run.not_simulated
 
 
+@pytest.mark.deep
 def test_routine_notes_of_export_are_no_warnings(site, recwarn):
     simulate(site(preconditions={"waive": ["local-volume/shop/cache"]}), changed=[])
     assert not recwarn.list
@@ -348,7 +388,11 @@ def test_routine_notes_of_export_are_no_warnings(site, recwarn):
 
 @pytest.mark.parametrize(
     ("function", "warning"),
-    [(lambda: False, "returned False"), (lambda node: None, "takes node"), (lambda prepared: None, "empty prepared")],
+    [
+        (lambda: False, "returned False"),
+        pytest.param(lambda node: None, "takes node", marks=pytest.mark.deep),
+        pytest.param(lambda prepared: None, "empty prepared", marks=pytest.mark.deep),
+    ],
 )
 def test_function_that_proves_less_than_it_seems_causes_a_warning(site, function, warning):
     config = site(hooks={"beforeMachine": [hook("a")], "afterMachine": [hook("a")]})
@@ -356,6 +400,7 @@ def test_function_that_proves_less_than_it_seems_causes_a_warning(site, function
         assert simulate(config, hooks={"afterMachine/a": function}, **ONE)
 
 
+@pytest.mark.deep
 def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
     (tmp_path / "own.py").write_text(
         "from hera.workflows import SecretEnv, script\n"
@@ -369,7 +414,9 @@ def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
 WORKLOADS = {"workloads": True, "localVolumes": True}
 
 
-@pytest.mark.parametrize(("changed", "first"), [(["web"], "web-1"), (None, "lab-cp-1")])
+@pytest.mark.parametrize(
+    ("changed", "first"), [(["web"], "web-1"), pytest.param(None, "lab-cp-1", marks=pytest.mark.deep)]
+)
 def test_broken_daemon_set_costs_one_machine(site, changed, first):
     faults = [Fault.broken_daemon_set()]
     run = simulate(site(preconditions=WORKLOADS), faults=faults, pools={"web": 2}, changed=changed)
@@ -379,12 +426,16 @@ def test_broken_daemon_set_costs_one_machine(site, changed, first):
     assert "CrashLoopBackOff" in run.message
 
 
-@pytest.mark.parametrize("preconditions", [only(), WORKLOADS | {"waive": ["workload/simulated/node-driver"]}])
+@pytest.mark.parametrize(
+    "preconditions",
+    [pytest.param(only(), marks=pytest.mark.deep), WORKLOADS | {"waive": ["workload/simulated/node-driver"]}],
+)
 def test_broken_daemon_set_that_nothing_compares_costs_every_machine(site, preconditions):
     run = simulate(site(preconditions=preconditions), faults=[Fault.broken_daemon_set()], **TWO)
     assert (run.outcome, run.replaced) == ("succeeded", ("web-1", "web-2"))
 
 
+@pytest.mark.deep
 def test_healthy_workloads_hold_nothing(site):
     config = site(preconditions=WORKLOADS, hooks={"beforeMachine": [hook("a")]}, **APPROVAL)
     run = simulate(config, pools={"web": 1})
@@ -394,6 +445,7 @@ def test_healthy_workloads_hold_nothing(site):
     assert guards.wait_until_settled(run.moments[-1].cluster)
 
 
+@pytest.mark.deep
 def test_config_that_compares_workloads_can_be_rehearsed(site):
     config = site({"workers": [{"name": "web", "replicas": 1}]}, preconditions=WORKLOADS)
     result = CliRunner().invoke(app, ["rehearse", "--site", str(config), "--only", "web"])
@@ -406,7 +458,6 @@ def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):
     assert len(run.replaced) == 3
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("provider", ["kubeadm", "talos-community"])
 def test_other_providers_roll_out_in_the_worker_order(site, provider):
     config = site({"workerOrder": ["b", "a"]}, controlPlaneProvider=provider, hooks={"afterMachine": [hook("a")]})

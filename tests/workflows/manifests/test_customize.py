@@ -69,6 +69,13 @@ def test_function_that_changes_nothing_exports_the_same_bytes(base: Path) -> Non
 
 
 ALLOWED = [
+    "t.synchronization.mutexes.append(m.Mutex(name='mine'))",
+    "w.node_selector = {'role': 'mine'}",
+    "w.script.resources.limits['example.org/mine'] = m.Quantity('1')",
+    "w.script.env.append(m.EnvVar(name='TEAM', value='mine'))",
+    "insert(-1, when='{{steps.workers.status}} == Succeeded')",
+]
+ALSO_ALLOWED = [
     "t.pod_priority_class_name = 'mine'",
     "t.node_selector = {'role': 'mine'}",
     "t.tolerations.append(m.Toleration(key='mine', operator='Exists'))",
@@ -77,21 +84,18 @@ ALLOWED = [
     "t.metrics = m.Metrics(prometheus=[m.Prometheus(name='mine', help='Runs', counter=m.Counter(value='1'))])",
     "t.volumes = [m.Volume(name='mine', empty_dir=m.EmptyDirVolumeSource())]",
     "t.arguments.parameters.append(m.Parameter(name='ticket', value='mine'))",
-    "t.synchronization.mutexes.append(m.Mutex(name='mine'))",
-    "w.node_selector = {'role': 'mine'}",
     "w.metadata.labels = {'team': 'mine'}",
-    "w.script.resources.limits['example.org/mine'] = m.Quantity('1')",
     "w.security_context = m.PodSecurityContext(se_linux_options=m.SELinuxOptions(type='mine'))",
     "w.script.security_context.se_linux_options = m.SELinuxOptions(type='mine')",
-    "w.script.env.append(m.EnvVar(name='TEAM', value='mine'))",
     "w.volumes += [m.Volume(name='mine')]; w.script.volume_mounts += [m.VolumeMount(name='mine', mount_path='/m')]",
     "w.sidecars = [m.UserContainer(name='mine', image='proxy:1')]",
     "insert(0)",
-    "insert(-1, when='{{steps.workers.status}} == Succeeded')",
 ]
 
 
-@pytest.mark.parametrize("change", ALLOWED)
+@pytest.mark.parametrize(
+    "change", [*ALLOWED, *(pytest.param(change, marks=pytest.mark.deep) for change in ALSO_ALLOWED)]
+)
 def test_allowed_change_is_in_the_export_and_the_python_api_and_in_no_other_file(change: str) -> None:
     configure(change)
     export(SITE, ".")
@@ -313,7 +317,7 @@ def test_file_is_relative_to_the_config_file(folder: Path, monkeypatch: pytest.M
     assert workflow_template(site)["spec"]["podPriorityClassName"] == "mine"
 
 
-@pytest.mark.parametrize("customized", [True, False])
+@pytest.mark.parametrize("customized", [True, pytest.param(False, marks=pytest.mark.deep)])
 def test_doctor_expects_the_customized_template(customized: bool, run: Run) -> None:
     configure("t.pod_priority_class_name = 'mine'")
     with closing(Installation(Site.load(SITE if customized else EXAMPLE))) as cluster:

@@ -36,9 +36,20 @@ def by_kind(site: Site) -> dict[str, list[Any]]:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("spread", [False, pytest.param(True, marks=pytest.mark.deep)])
-def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spread: bool) -> None:
-    site = Site.model_validate(fleet(1000, spread=spread, width=63) | {"maxConcurrentClusters": 3})
+@pytest.mark.parametrize(
+    ("count", "spread"),
+    [
+        (501, False),
+        (60, True),
+        pytest.param(1000, False, marks=pytest.mark.deep),
+        pytest.param(1000, True, marks=pytest.mark.deep),
+    ],
+)
+def test_export_of_a_fleet_with_longest_names_omits_no_cluster_and_stays_within_size_limits(
+    count: int, spread: bool
+) -> None:
+    """501 clusters in one namespace need a second Role, and 60 namespaces need a second Sensor."""
+    site = Site.model_validate(fleet(count, spread=spread, width=63) | {"maxConcurrentClusters": 3})
     found = by_kind(site)
     everything = [each for objects in found.values() for each in objects if "metadata" in each]
     assert max(map(len, map(compact, everything))) < ANNOTATIONS
@@ -52,7 +63,7 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
 
     sources = {(each["metadata"]["name"], event) for each in found["EventSource"] for event in each["spec"]["resource"]}
     heard = [(d["eventSourceName"], d["eventName"]) for each in found["Sensor"] for d in each["spec"]["dependencies"]]
-    assert (sorted(heard), len(sources)) == (sorted(sources), 1000 if spread else 2)
+    assert (sorted(heard), len(sources)) == (sorted(sources), count if spread else 2)
     for each in found["Sensor"]:
         conditions = [trigger["template"]["conditions"] for trigger in each["spec"]["triggers"]]
         assert conditions == [dependency["name"] for dependency in each["spec"]["dependencies"]]
@@ -71,7 +82,7 @@ def test_export_of_1000_clusters_with_longest_names_stays_within_size_limits(spr
     records = {(cluster.namespace, f"capi-rollout-{cluster.name}"): 3 * 3 for cluster in site.clusters}
     assert granted == records | alerts | of_backstop
     rules = [rule for each in found["PrometheusRule"] for rule in each["spec"]["groups"][0]["rules"]]
-    assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == 1000
+    assert len({rule["labels"].get("cluster_name") for rule in rules if rule["alert"] == "CapiRolloutHeld"}) == count
     inputs = [row for step in steps for row in step.get("inputs", {}).get("parameters", ())]
     resynced = [name for row in inputs if row["name"] == "namespaces" for name in row["value"].split(",")]
     assert tuple(dict.fromkeys(resynced)) == site.namespaces

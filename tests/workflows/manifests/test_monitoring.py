@@ -134,7 +134,14 @@ LIMITED = {"max_concurrent_clusters": 2}
 WINDOWED = LIMITED | {"windows": ("sat 22:00 6h UTC",)}
 
 
-@pytest.mark.parametrize(("keys", "situations"), [({}, SITUATIONS), (LIMITED, WITH_TWO_SLOTS), (WINDOWED, WITH_WAITS)])
+@pytest.mark.parametrize(
+    ("keys", "situations"),
+    [
+        ({}, SITUATIONS),
+        pytest.param(LIMITED, WITH_TWO_SLOTS, marks=pytest.mark.deep),
+        pytest.param(WINDOWED, WITH_WAITS, marks=pytest.mark.deep),
+    ],
+)
 def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_other_times(
     promtool: str, site: Site, parsed: Callable[[Site], Any], tmp_path: Path, keys: dict[str, Any], situations: Any
 ) -> None:
@@ -165,8 +172,14 @@ def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_othe
     ("alert", "summary"),
     [
         (EXPIRING, "Certificates of default/homelab"),
-        (HELD, "A rollout of default/homelab is held and no run is active; its certificates"),
-        (ATTENTION, "A run of default/homelab waits for a failing check or for a person; its certificates"),
+        pytest.param(
+            HELD, "A rollout of default/homelab is held and no run is active; its certificates", marks=pytest.mark.deep
+        ),
+        pytest.param(
+            ATTENTION,
+            "A run of default/homelab waits for a failing check or for a person; its certificates",
+            marks=pytest.mark.deep,
+        ),
     ],
 )
 def test_alert_gives_the_earliest_expiry(promtool, site, tmp_path, alert, summary):

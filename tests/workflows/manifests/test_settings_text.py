@@ -113,7 +113,14 @@ default/c1:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("clusters", [[{}], [POOLS], [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS]])
+@pytest.mark.parametrize(
+    "clusters",
+    [
+        pytest.param([{}], marks=pytest.mark.deep),
+        [POOLS],
+        pytest.param([{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS], marks=pytest.mark.deep),
+    ],
+)
 def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clusters: list[dict[str, Any]]) -> None:
     before, after = ("".join(render_overlay(site_with(*clusters, soak=soak)).values()) for soak in ("10m", "25m"))
     changed = [line for line in difflib.unified_diff(before.splitlines(), after.splitlines(), n=0) if line[0] != "@"][
@@ -139,7 +146,7 @@ def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(2, 5))])
 def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_json_format(seed: int) -> None:
     query = "up" + "".join(Random(seed).choices(AWKWARD, k=12)).replace("\0", "")
     site = site_with(POOLS, {"windows": []}, {"enforce": False}, {"parameters": {"stuckAfter": "1.5h"}}, query=query)
@@ -150,7 +157,7 @@ def test_settings_exported_as_yaml_give_the_same_run_parameters_as_the_older_jso
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(3, 10))])
 def test_arbitrary_strings_round_trip_through_settings_yaml(seed: int) -> None:
     random = Random(seed)
 

@@ -47,14 +47,15 @@ def test_argo_lint_finds_no_errors_in_the_exported_workflows(
     ("right", "wrong"),
     [
         ("template: workers", "template: wrokers"),
-        ("synchronization:", "synchronisation:"),
-        ("concurrencyPolicy:", "concurrency:"),
+        pytest.param("synchronization:", "synchronisation:", marks=pytest.mark.deep),
+        pytest.param("concurrencyPolicy:", "concurrency:", marks=pytest.mark.deep),
     ],
 )
 def test_argo_lint_fails_on_a_typo_in_exported_workflows(right: str, wrong: str, rich_files: Any, lint: Lint) -> None:
     assert lint(workflows(rich_files).replace(right, wrong)).returncode != 0
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("waits", [{}, {"approval": {"beforeWorkers": True}, "windows": ["sat 22:00 6h"]}])
 def test_argo_lint_accepts_a_workflow_template_that_limits_concurrent_clusters(
     waits: dict[str, Any], lint: Lint, tmp_path: Path

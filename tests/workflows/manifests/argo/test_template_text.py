@@ -129,7 +129,12 @@ def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> N
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     "further",
-    [NOTIFY | {"name": "other", "with": {"a": "b"}}, DRAIN, {"name": "other", "python": "mine.py:box"}, OTHER],
+    [
+        pytest.param(NOTIFY | {"name": "other", "with": {"a": "b"}}, marks=pytest.mark.deep),
+        pytest.param(DRAIN, marks=pytest.mark.deep),
+        pytest.param({"name": "other", "python": "mine.py:box"}, marks=pytest.mark.deep),
+        OTHER,
+    ],
     ids=["container", "templateRef", "Container", "script"],
 )
 def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_path: Path) -> None:
@@ -143,10 +148,10 @@ def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_pat
     "change",
     [
         {"image": {"name": "registry.example.org/capi-rollout/guards", "tag": "0.3.1"}},
-        {"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}},
-        {"windows": ["sun 22:00 6h"]},
-        {"parameters": {"workersTimeout": "90m"}},
-        {"preconditions": {"talosctl": {"tag": "v1.13.10"}}},
+        pytest.param({"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}}, marks=pytest.mark.deep),
+        pytest.param({"windows": ["sun 22:00 6h"]}, marks=pytest.mark.deep),
+        pytest.param({"parameters": {"workersTimeout": "90m"}}, marks=pytest.mark.deep),
+        pytest.param({"preconditions": {"talosctl": {"tag": "v1.13.10"}}}, marks=pytest.mark.deep),
     ],
     ids=lambda change: next(iter(change)),
 )

@@ -36,7 +36,7 @@ def test_kustomize_build_outputs_the_decrypted_secret(repository: Encrypted, kus
     assert built["Secret"] == SECRET
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_build_without_age_key_fails_and_names_the_file(repository: Encrypted, kustomize: str) -> None:
     done = repository.run(kustomize, *BUILD, str(repository.overlay), key=False)
 
@@ -45,7 +45,7 @@ def test_build_without_age_key_fails_and_names_the_file(repository: Encrypted, k
     assert FILE in done.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_kustomize_build_of_an_overlay_with_encrypted_secrets_fails_without_the_plugin_flags(
     repository: Encrypted, kustomize: str
 ) -> None:
@@ -56,7 +56,7 @@ def test_kustomize_build_of_an_overlay_with_encrypted_secrets_fails_without_the_
     assert "plugin" in done.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_kubectl_kustomize_silently_omits_a_secret_that_ksops_would_decrypt(
     repository: Encrypted, tool: Callable[[str], str]
 ) -> None:
