@@ -213,7 +213,7 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.deep)])
 def test_no_command_accepts_what_another_rejects(
     seed: int, tmp_path: Path, talosctl: Path, fired: set[tuple[str, str]]
 ) -> None:
@@ -226,8 +226,14 @@ def test_no_command_accepts_what_another_rejects(
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("command", FEEDERS)
-@pytest.mark.parametrize("rule", ["kubernetes_too_new", "pinned_component"], ids=["an error", "a warning"])
+@pytest.mark.parametrize(
+    "command", ["run", *(pytest.param(name, marks=pytest.mark.deep) for name in ("export", "verify"))]
+)
+@pytest.mark.parametrize(
+    "rule",
+    ["kubernetes_too_new", pytest.param("pinned_component", marks=pytest.mark.deep)],
+    ids=["an error", "a warning"],
+)
 def test_the_commits_expose_a_command_that_drops_a_rule(
     command: str,
     rule: str,
@@ -273,19 +279,23 @@ def test_the_waiver_that_export_names_also_holds_in_verify(tmp_path: Path) -> No
     assert [each.severity for each in report(tmp_path).findings if each.rule in IDS] == ["warning"]
 
 
+RECORDED = {path.stem: path for path in sorted(Path(__file__).parents[2].glob("compat/configs/*.json"))}
+RELEASES = ("5176d21", "de0afab", "3b3daadd")
+
+
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    "release", sorted(Path(__file__).parents[2].glob("compat/configs/*.json")), ids=lambda each: each.stem
+    "release", [*RELEASES, *(pytest.param(name, marks=pytest.mark.deep) for name in RECORDED if name not in RELEASES)]
 )
 def test_config_files_of_the_recorded_releases_are_not_refused(
-    release: Path, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
+    release: str, tmp_path: Path, tool: Callable[[str], str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def air_gapped(image: Image, _deadline: float) -> ImageProblem | None:
         return None if "installer" in image.display_name else ImageProblem(Status.UNKNOWN, "no response in time")
 
     monkeypatch.setattr(images, "find_image_problem", air_gapped)
     monkeypatch.setenv(TALOSCTL_ENV_VAR, tool("talosctl"))
-    recorded = json.loads(release.read_text())
+    recorded = json.loads(RECORDED[release].read_text())
     for name in recorded.keys() & {"example", "enforced"}:
         folder = written(tmp_path / name, {"rollout.yaml": recorded[name]["config"]})
         export(folder / "rollout.yaml", folder)

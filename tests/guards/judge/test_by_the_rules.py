@@ -165,7 +165,12 @@ def test_verify(tmp_path: Path, name: str) -> None:
     assert cause in "\n".join(found) if cause else not found, found
 
 
-@pytest.mark.parametrize("name", POOLS)
+EXPORTED = ("plain", "unknown-key", "kubernetes-too-new", "kubernetes-newest", "image-with-empty-tag")
+
+
+@pytest.mark.parametrize(
+    "name", [*EXPORTED, *(pytest.param(name, marks=pytest.mark.deep) for name in POOLS if name not in EXPORTED)]
+)
 @pytest.mark.thorough
 def test_export(tmp_path: Path, name: str) -> None:
     commit, cause = POOLS[name]

@@ -2,6 +2,7 @@
 
 from contextlib import nullcontext, suppress
 from io import StringIO
+from itertools import product
 
 import pytest
 
@@ -21,7 +22,6 @@ from tests.support.driver import run_in_order
 from tests.support.rollouts import harness
 from tests.support.status.world import Person
 
-EVERY_SCENARIO = pytest.mark.parametrize("name", SCENARIOS)
 KINDS = (
     access.CLUSTER, access.MACHINE, access.MACHINE_SET, access.MACHINE_DEPLOYMENT, access.MACHINE_HEALTH_CHECK,
     access.ROLLOUT_PERMIT, access.LEASE, access.EVENT,
@@ -59,12 +59,37 @@ def live(world, values) -> guards.Cluster:
     return guards.Cluster(lambda: nullcontext((ReadOnlyCluster(world), world)), values)
 
 
-@EVERY_SCENARIO
-@pytest.mark.parametrize("enforce", [False, True], ids=["watch", "enforce"])
-@pytest.mark.parametrize("minutes", [0.1, *(pytest.param(n, marks=pytest.mark.thorough) for n in (3, 8, 14, 30, 300))])
+MOMENTS = product((0.1, 3, 8, 14, 30, 300), ("watch", "enforce"), SCENARIOS)
+DECISIONS = (
+    (0.1, "watch", "healthy"),
+    (0.1, "watch", "converged"),
+    (0.1, "watch", "refusal"),
+    (0.1, "watch", "paused"),
+    (0.1, "watch", "all-in-place"),
+    (8, "watch", "outage"),
+    (8, "watch", "second-failure"),
+    (14, "watch", "healthy"),
+    (14, "watch", "slow-nodes"),
+    (14, "watch", "blind"),
+    (14, "watch", "quorum-hold"),
+    (300, "watch", "stuck"),
+    (0.1, "enforce", "healthy"),
+    (0.1, "enforce", "converged"),
+    (0.1, "enforce", "refusal"),
+    (0.1, "enforce", "etcd-hook"),
+    (8, "enforce", "brake"),
+    (14, "enforce", "blind"),
+)
+"""A moment for each decision and finding of the preflight, in both modes."""
+
+
 @pytest.mark.thorough
-def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enforce: bool, minutes: float) -> None:
-    scene = Scene(name, enforce=enforce)
+@pytest.mark.parametrize(
+    ("minutes", "mode", "name"),
+    [*DECISIONS, *(pytest.param(*each, marks=pytest.mark.deep) for each in MOMENTS if each not in DECISIONS)],
+)
+def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, mode: str, minutes: float) -> None:
+    scene = Scene(name, enforce=mode == "enforce")
     scene.world.advance(60 * minutes)
     if not scene.world.reachable:
         with pytest.raises(guards.GuardError) as raised:
@@ -85,8 +110,13 @@ def test_preflight_gives_the_decision_and_the_findings_of_a_run(name: str, enfor
         assert public.findings[0].text.startswith("a run would be waiting")
 
 
-@EVERY_SCENARIO
+BUDGETS = ("late-nodes", "too-late-nodes", "second-failure", "blind", "scaled", "all-in-place")
+
+
 @pytest.mark.thorough
+@pytest.mark.parametrize(
+    "name", [*BUDGETS, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in BUDGETS)]
+)
 def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unknown(name: str) -> None:
     scene, seen = Scene(name), []
 
@@ -107,8 +137,13 @@ def test_budget_fails_when_a_run_does_and_otherwise_only_while_the_state_is_unkn
     assert set().union(*earlier) <= {"blind": {"G4"}}.get(name, set())
 
 
-@EVERY_SCENARIO
+ENDINGS = ("converged", "late-nodes", "second-failure", "stuck", "refusal", "paused", "etcd-hook")
+
+
 @pytest.mark.thorough
+@pytest.mark.parametrize(
+    "name", [*ENDINGS, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in ENDINGS)]
+)
 def test_cluster_is_settled_after_a_run_exactly_if_that_run_succeeded(name: str) -> None:
     scene = Scene(name)
     result = run_in_order(scene.step)
@@ -116,7 +151,7 @@ def test_cluster_is_settled_after_a_run_exactly_if_that_run_succeeded(name: str)
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", ["healthy", "blind", "outage"])
+@pytest.mark.parametrize("name", [pytest.param("healthy", marks=pytest.mark.deep), "blind", "outage"])
 def test_wait_ends_within_a_minute_of_a_run_that_watches_the_same_rollout(name: str) -> None:
     watched, awaited = Scene(name), Scene(name)
     assert run_in_order(watched.step).exit == Exit.DONE

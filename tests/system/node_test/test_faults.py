@@ -101,7 +101,7 @@ def test_each_fault_of_a_service_fails_only_its_own_test_on_its_own_node(tmp_pat
         (4, "-s {0} -m length --length 1400:65535", "no large packets"),
         (4, "-d {0} -p tcp --syn", "0 of 2 peers over IPv4; from old-"),
         (6, "-s {1}", "0 of 2 peers over IPv6; no connection to"),
-        (6, "-d {1} -p tcp --syn", "0 of 2 peers over IPv6; from old-"),
+        pytest.param(6, "-d {1} -p tcp --syn", "0 of 2 peers over IPv6; from old-", marks=pytest.mark.deep),
     ],
     ids=["cut off", "small MTU", "accepts no connection", "lost IPv6", "accepts no connection over IPv6"],
 )

@@ -32,18 +32,19 @@ ENDS = (Exit.DONE, Exit.REFUSED, Exit.TIMED_OUT)
 BEFORE_IT_BEGAN = -signal.SIGTERM
 """The return code after SIGTERM during Python's startup. It is 143 in a container, and Argo starts the next pod."""
 SEED = int(os.environ.get("ROLLOUT_TEST_SEED") or random.SystemRandom().randrange(1_000_000))
-RUNS = 5
-"""The minimum number of randomized runs for each parameter set of the random-signal test."""
+MAX_RUNS = 40
+"""The number of randomized runs after which the random-signal test gives up."""
 ACTS = 3
 """The minimum number of reboots and deletes that must be sent for each parameter set of the random-signal test.
 
 A single run may send none, because a signal often precedes or prevents the action.
 """
 CASES = (
-    ("control-plane", False),
-    pytest.param("control-plane", True, marks=pytest.mark.deep),
-    pytest.param("workers", True, marks=pytest.mark.deep),
-    pytest.param("workers", False, marks=pytest.mark.deep),
+    ("control-plane", False, 2),
+    pytest.param("control-plane", False, 5, marks=pytest.mark.deep),
+    pytest.param("control-plane", True, 5, marks=pytest.mark.deep),
+    pytest.param("workers", True, 5, marks=pytest.mark.deep),
+    pytest.param("workers", False, 5, marks=pytest.mark.deep),
 )
 
 
@@ -178,11 +179,13 @@ def test_signals_during_remediation_do_not_repeat_the_action(stage: Stage) -> No
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("step", "heals"), CASES)
-def test_signals_at_random_moments_violate_no_safety_invariant(step: str, heals: bool, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("step", "heals", "min_runs"), CASES)
+def test_signals_at_random_moments_violate_no_safety_invariant(
+    step: str, heals: bool, min_runs: int, tmp_path: Path
+) -> None:
     acts = 0
-    for seed in range(SEED, SEED + 8 * RUNS):
-        if seed >= SEED + RUNS and acts >= ACTS:
+    for seed in range(SEED, SEED + MAX_RUNS):
+        if seed >= SEED + min_runs and acts >= ACTS:
             return
         print(f"seed {seed}")
         folder = tmp_path / str(seed)
@@ -190,4 +193,4 @@ def test_signals_at_random_moments_violate_no_safety_invariant(step: str, heals:
         with closing(Stage(step, heals, folder)) as stage:
             play(stage, seed)
         acts += len(stage.acts)
-    pytest.fail(f"{acts} acts in {8 * RUNS} runs: too few to prove anything")
+    pytest.fail(f"{acts} acts in {MAX_RUNS} runs: too few to prove anything")

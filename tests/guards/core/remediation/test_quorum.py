@@ -66,7 +66,7 @@ take seconds.
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("deleted", [False, True], ids=["reboot", "delete"])
-@pytest.mark.parametrize("size", range(1, 8))
+@pytest.mark.parametrize("size", [1, 2, 3, 4, 5, pytest.param(6, marks=pytest.mark.deep), 7])
 def test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_for_one_to_seven_machines(
     size: int, deleted: bool
 ) -> None:

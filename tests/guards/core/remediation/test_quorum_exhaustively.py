@@ -127,7 +127,7 @@ def views(size: int, states: tuple[str, ...], rows: tuple[Row, ...]) -> dict[str
     }
 
 
-@pytest.mark.parametrize("size", range(1, 6))
+@pytest.mark.parametrize("size", [1, 2, 3, pytest.param(4, marks=pytest.mark.deep), 5])
 def test_quorum_rules_agree_with_an_independent_count_of_etcd_votes_in_every_case(size: int) -> None:
     cps = machines(size)
     unsafe, timid, allowed = [], [], set()

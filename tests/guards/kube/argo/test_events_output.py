@@ -156,7 +156,7 @@ def test_suggested_commands_are_recovered_from_the_failure_message_of_a_step_tha
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("of", ["retries of every step", "suspensions"])
+@pytest.mark.parametrize("of", [pytest.param("retries of every step", marks=pytest.mark.deep), "suspensions"])
 def test_workflow_stays_within_argos_size_limit_after_fifty_retries_or_suspensions(tmp_path: Path, of: str) -> None:
     """Argo fails a Workflow whose compressed nodes exceed 1 MiB. Generated names compress badly."""
     chance = random.Random(1)

@@ -65,7 +65,7 @@ def test_undelivered_message_is_resent_marked_as_repeat(inbox: Inbox, tmp_path: 
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("answers", [[], [200, 503, 503]])
+@pytest.mark.parametrize("answers", [pytest.param([], marks=pytest.mark.deep), [200, 503, 503]])
 def test_alertmanager_is_sent_an_active_alert_every_minute(inbox: Inbox, tmp_path: Path, answers: list[int]) -> None:
     inbox.answers = list(answers)
     world = bench()

@@ -76,10 +76,16 @@ def assert_safe(bench: Bench, ending: Result) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("after", [False, True], ids=["before", "after"])
 @pytest.mark.parametrize(
-    ("step", "heals"),
-    [("workers", True), pytest.param("workers", False, marks=pytest.mark.deep), ("control-plane", False)],
+    ("step", "heals", "after"),
+    [
+        pytest.param("workers", True, False, id="workers-True-before"),
+        pytest.param("workers", True, True, id="workers-True-after", marks=pytest.mark.deep),
+        pytest.param("workers", False, False, id="workers-False-before", marks=pytest.mark.deep),
+        pytest.param("workers", False, True, id="workers-False-after", marks=pytest.mark.deep),
+        pytest.param("control-plane", False, False, id="control-plane-False-before", marks=pytest.mark.deep),
+        pytest.param("control-plane", False, True, id="control-plane-False-after"),
+    ],
 )
 def test_crash_at_any_call_around_remediation_never_repeats_action(step: str, heals: bool, after: bool) -> None:
     for number in around_the_acts(step, heals=heals):
@@ -91,12 +97,12 @@ def test_crash_at_any_call_around_remediation_never_repeats_action(step: str, he
 
 @pytest.mark.thorough
 @pytest.mark.skipif("mutmut" in sys.modules, reason="it finds the act by its name, which mutmut changes")
-def test_crash_at_any_line_of_remediation_never_repeats_action(deep: bool) -> None:
-    """Without --deep it takes every tenth line. The test above always crashes around every call."""
+@pytest.mark.parametrize("stride", [10, pytest.param(1, marks=pytest.mark.deep)])
+def test_crash_at_any_line_of_remediation_never_repeats_action(stride: int) -> None:
     with crash_at_line(0, "attempt", ACTING) as seen:
         assert bench_of("workers", heals=True).run().exit is Exit.DONE
     assert seen[0] > 50
-    for number in range(1, seen[0] + 1, 1 if deep else 10):
+    for number in range(1, seen[0] + 1, stride):
         bench = bench_of("workers", heals=True)
         with pytest.raises(Crash), crash_at_line(number, "attempt", ACTING):
             bench.run()

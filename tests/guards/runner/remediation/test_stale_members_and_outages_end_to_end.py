@@ -26,8 +26,10 @@ def stale_member(world: Simulation, name: str, address: str) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", [f"{CONTROL_PLANE}-2", f"{CONTROL_PLANE}-3", NEW])
-@pytest.mark.parametrize("heals", [True, False], ids=["would-heal", "broken"])
+@pytest.mark.parametrize(
+    "name", [f"{CONTROL_PLANE}-2", pytest.param(f"{CONTROL_PLANE}-3", marks=pytest.mark.deep), NEW]
+)
+@pytest.mark.parametrize("heals", [pytest.param(True, marks=pytest.mark.deep), False], ids=["would-heal", "broken"])
 def test_no_remediation_while_etcd_lists_member_without_machine(name: str, heals: bool) -> None:
     bench = Bench("control-plane", parameters={"stuckAfter": "10m", "controlPlaneTimeout": "20m"}).roll()
     world = bench.simulation

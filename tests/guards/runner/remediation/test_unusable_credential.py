@@ -34,8 +34,14 @@ def test_run_with_expired_talos_credential_still_succeeds() -> None:
     assert "[credential]" in result.sentence
 
 
-@pytest.mark.parametrize("minute", [0, 10])
-@pytest.mark.parametrize("how", SPOIL)
+@pytest.mark.parametrize(
+    ("how", "minute"),
+    [
+        *((how, 10) for how in SPOIL),
+        ("admin", 0),
+        *(pytest.param(how, 0, marks=pytest.mark.deep) for how in SPOIL if how != "admin"),
+    ],
+)
 def test_no_talos_request_is_sent_with_unusable_credential(
     how: str, minute: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -11,6 +11,9 @@ from tests.guards.simulator.rehearsals.played import assert_readable, by_default
 from workflows.rehearse.rehearsal import READY, Frame, ServerSlot, peak_unavailable
 from workflows.rehearse.show import MAX_WIDTH, animate_summary, render_summary, render_table
 
+LAYOUTS = ("healthy", "too-late-nodes")
+FAILURES = ("second-failure", "stuck", "stuck-drain", "quorum-hold", "unserved-hook")
+
 
 @pytest.mark.thorough
 def test_demo_scenario_never_has_two_machines_down() -> None:
@@ -23,7 +26,9 @@ def test_demo_scenario_never_has_two_machines_down() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    "name", [*LAYOUTS, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in LAYOUTS)]
+)
 @pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
 def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(play, name: str) -> None:
     lines = render_summary(play(name)).splitlines()
@@ -32,7 +37,9 @@ def test_brief_output_of_rehearse_fits_in_35_lines_and_within_the_screen_width(p
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    "name", [*FAILURES, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in FAILURES)]
+)
 @pytest.mark.parametrize("play", [played, by_default], ids=["watch", "default"])
 def test_failure_of_every_scenario_can_be_read_at_a_glance(play, name: str) -> None:
     assert_readable(play(name))

@@ -1,7 +1,7 @@
 """Tests of the real workflow steps in simulated clusters: scenario timelines are compared with golden files, and
 results in random clusters with the simulator's true state.
 
-Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/guards/simulator/rehearsals/test_rehearsals.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --deep tests/guards/simulator/rehearsals/test_rehearsals.py
 
 Repeat one random cluster: WORLD_SEED=<seed> python -m pytest tests/guards/simulator/rehearsals/test_rehearsals.py.
 Run more with WORLDS=500.
@@ -35,16 +35,34 @@ from workflows.rehearse.show import format_timeline, print_rehearsal
 
 GOLDEN = Path(__file__).parents[3] / "golden"
 UPDATE = os.environ.get("UPDATE_GOLDEN") == "1"
-SEEDS = [pytest.param(seed, marks=() if seed < 8 else pytest.mark.deep) for seed in range(20)]
+SEEDS = [0, 1, 3, *(pytest.param(seed, marks=pytest.mark.deep) for seed in (2, *range(4, 20)))]
 if "WORLD_SEED" in os.environ:
     SEEDS = [int(os.environ["WORLD_SEED"])]
 elif "WORLDS" in os.environ:
     SEEDS = range(int(os.environ["WORLDS"]))
 REPLAY = "again: WORLD_SEED={seed} python -m pytest tests/guards/simulator/rehearsals/test_rehearsals.py"
+TIMELINES = (
+    "healthy",
+    "converged",
+    "late-nodes",
+    "too-late-nodes",
+    "second-failure",
+    "stuck",
+    "stuck-drain",
+    "refusal",
+    "paused",
+    "etcd-hook",
+    "quorum-hold",
+    "unserved-hook",
+    "all-in-place",
+)
+ON_BOTH_APIS = ("healthy", "second-failure", "etcd-hook")
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    "name", [*TIMELINES, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in TIMELINES)]
+)
 def test_scenario_timeline_matches_golden_file(name: str) -> None:
     rehearsal = played(name)
     assert rehearsal.exit == SCENARIOS[name].expected_exit_code, format_timeline(rehearsal)
@@ -60,7 +78,10 @@ def test_golden_files_and_scenarios_correspond_one_to_one() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.parametrize(
+    "name",
+    [*ON_BOTH_APIS, *(pytest.param(name, marks=pytest.mark.deep) for name in SCENARIOS if name not in ON_BOTH_APIS)],
+)
 def test_scenario_timeline_is_the_same_with_v1beta1_and_v1beta2_and_contains_no_secret(name: str) -> None:
     new, old = played(name), played(name, "v1beta1")
     assert new.lines == old.lines

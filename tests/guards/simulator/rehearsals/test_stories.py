@@ -1,6 +1,6 @@
 """Tests that every rule that can block remediating a stuck machine has a scenario, such as `rehearse R-own-node`.
 
-Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/guards/simulator/rehearsals/test_stories.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --deep tests/guards/simulator/rehearsals/test_stories.py
 """
 
 import os
@@ -30,6 +30,21 @@ READ = (
 """The fault scenarios that have golden files: successful remediations, blocked remediations, and a long API outage
 (exit code 69).
 """
+PLAYED = [rule for rule in PROTECTING if rule not in NOT_PLAYED]
+ONLY_HERE = (
+    "R-others",
+    "R-updating",
+    "R-deleting",
+    "R-foreign",
+    "R-infrastructure",
+    "R-refused",
+    "Q-member",
+    "Q-voters",
+)
+"""The rules that no other test reads in the log of a whole step."""
+OTHER_FAULTS = [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING]
+ENDINGS = ("second-failure", "long-outage", "held-by-hook", "reboot-heals")
+TIMELINES = ("remediation/reboot-heals", "remediation/held-by-hook", "exits/long-outage")
 
 
 def test_every_remediation_rule_has_a_rehearse_scenario_or_is_listed_as_having_none() -> None:
@@ -46,7 +61,9 @@ def test_each_remediation_rule_without_a_rehearse_scenario_appears_in_a_test_fil
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("rule", [rule for rule in PROTECTING if rule not in NOT_PLAYED])
+@pytest.mark.parametrize(
+    "rule", [*ONLY_HERE, *(pytest.param(rule, marks=pytest.mark.deep) for rule in PLAYED if rule not in ONLY_HERE)]
+)
 def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scenario(rule: str) -> None:
     fault, played = FAULTS_BY_RULE[rule], story(rule)
     assert played.exit == fault.expected_exit_code, format_timeline(played)
@@ -59,7 +76,9 @@ def test_each_rule_that_can_block_remediation_is_demonstrated_by_a_rehearse_scen
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", [name for name, fault in FAULTS.items() if fault.rule not in PROTECTING])
+@pytest.mark.parametrize(
+    "name", [*ENDINGS, *(pytest.param(name, marks=pytest.mark.deep) for name in OTHER_FAULTS if name not in ENDINGS)]
+)
 def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_definition(name: str) -> None:
     fault, played = FAULTS[name], story(name)
     assert played.exit == fault.expected_exit_code, format_timeline(played)
@@ -68,7 +87,9 @@ def test_each_simulated_fault_gives_the_exit_code_and_rule_id_listed_in_its_defi
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("file", READ)
+@pytest.mark.parametrize(
+    "file", [*TIMELINES, *(pytest.param(file, marks=pytest.mark.deep) for file in READ if file not in TIMELINES)]
+)
 def test_fault_scenario_timeline_matches_golden_file(file: str) -> None:
     path = GOLDEN / f"{file}.txt"
     name = path.stem

@@ -22,6 +22,26 @@ from workflows.terminal.console import OutputFormat
 pytestmark = pytest.mark.thorough
 
 WATCH_MODE = {"one-by-one", "late-nodes", "restored", "down-before", "lease-taken", "no-etcd-hook"}
+ENDINGS = (
+    "healthy",
+    "late-nodes",
+    "too-late-nodes",
+    "slow-nodes",
+    "storage-rebuild",
+    "second-failure",
+    "stuck",
+    "refusal",
+    "paused",
+    "second-commit",
+    "scaled",
+    "quorum-hold",
+    "all-in-place",
+    "reboot-heals",
+    "delete-after-reboot",
+    "hands-off",
+    "machine-paused",
+)
+SHOWN = ("act", "quorum-hold", "R-hands-off", "R-paused", "R-own-node", "Q-silent")
 
 
 @cache
@@ -31,7 +51,10 @@ def listed() -> dict[str, dict]:
     return {row["name"]: row for row in json.loads(output.getvalue())}
 
 
-@pytest.mark.parametrize("name", scenario_names())
+@pytest.mark.parametrize(
+    "name",
+    [*ENDINGS, *(pytest.param(name, marks=pytest.mark.deep) for name in scenario_names() if name not in ENDINGS)],
+)
 def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     rehearsal, row = by_default(name), listed()[name]
     assert rehearsal.exit == row["exit"], format_timeline(rehearsal)
@@ -40,7 +63,9 @@ def test_rehearsal_has_the_listed_mode_and_exit_code(name: str) -> None:
     assert ("enforce: false" in render_summary(rehearsal)) == (name in WATCH_MODE)
 
 
-@pytest.mark.parametrize("rule", FAULTS_BY_RULE)
+@pytest.mark.parametrize(
+    "rule", [*SHOWN, *(pytest.param(rule, marks=pytest.mark.deep) for rule in FAULTS_BY_RULE if rule not in SHOWN)]
+)
 def test_rehearsal_of_a_rule_shows_that_rule(rule: str) -> None:
     name = FAULTS_BY_RULE[rule].name
     rehearsal = by_default(rule if name in SCENARIOS else name)
@@ -61,7 +86,7 @@ def test_volume_keeps_all_but_one_copy() -> None:
     assert by_default("storage-rebuild").copies.fewest == 2
 
 
-@pytest.mark.parametrize("name", ["late-nodes", "restored"])
+@pytest.mark.parametrize("name", ["late-nodes", pytest.param("restored", marks=pytest.mark.deep)])
 def test_enforce_flag_puts_a_scenario_of_watch_mode_under_the_gate(name: str) -> None:
     assert example(name, given={"enforce": "true"}).enforce
 
@@ -72,7 +97,7 @@ def test_remediation_of_the_listed_kind_completes_the_rollout(name: str) -> None
     assert any("delet" in text for text in acts) == (name == "delete-after-reboot")
 
 
-@pytest.mark.parametrize("seed", [0, 1])
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.deep)])
 def test_table_and_log_agree_on_a_scale_down(seed: int) -> None:
     played = rehearse_scenario("scaled", seed)
     assert played.worst["workers"].down == peak_unavailable(played.frames, "workers")[0] == 1
