@@ -20,10 +20,26 @@ CONFIGS = {
 }
 STATES = [path for path in sorted(HERE.glob("stored/*/*.json")) if path.stem not in ("parameters", "receipts")]
 LATEST = "3b3daadd"
+REPEATS = (
+    *(
+        f"{release}/{name}"
+        for release in ("2a84f003", "40548913", "a48d4e8e", "c78b227e", "ca08c55c", "de0afab")
+        for name in ("example", "options")
+    ),
+    "a48d4e8e/enforced",
+    "865d92f0/enforced",
+)
+"""The config files that have the same values and objects as one of another release."""
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("name", CONFIGS)
+@pytest.mark.parametrize(
+    "name",
+    [
+        *(name for name in CONFIGS if name not in REPEATS),
+        *(pytest.param(name, marks=pytest.mark.deep) for name in REPEATS),
+    ],
+)
 def test_config_file_exports_the_same_cluster_api_objects(name, tmp_path):
     assert cluster_api_objects(CONFIGS[name]["config"], tmp_path / "site") == CONFIGS[name]["objects"]
 

@@ -20,7 +20,7 @@ def python(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, cwd=ROOT, env=environment, check=False)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_import_linter_contracts_are_kept() -> None:
     done = python("-c", "from importlinter.cli import lint_imports_command as run; run()")
     assert done.returncode == 0, done.stdout
@@ -95,7 +95,7 @@ def test_rehearsal_loads_nothing_that_only_a_real_cluster_or_a_terminal_needs() 
     assert not loaded & {*NOT_FOR_A_SIMULATION, "hera", "urllib3", "ssl"}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_simulate_loads_nothing_that_only_a_real_cluster_or_a_terminal_needs() -> None:
     loaded = _loaded_by("from workflows import simulate; simulate('rollout.yaml', changed=[])")
     assert "workflows.exporter.files" in loaded

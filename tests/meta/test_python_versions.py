@@ -71,7 +71,9 @@ def test_install_script_takes_a_newer_python_only_if_that_with_cel_is_missing(ha
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize(("ci", "outcomes"), [("false", (1, 1, 1)), ("true", (1, 0, 2))])
+@pytest.mark.parametrize(
+    ("ci", "outcomes"), [pytest.param("false", (1, 1, 1), marks=pytest.mark.deep), ("true", (1, 0, 2))]
+)
 def test_only_a_failure_after_asking_for_a_missing_cel_is_skipped_and_never_in_ci(
     ci: str, outcomes: tuple[int, int, int], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:

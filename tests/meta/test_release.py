@@ -151,6 +151,7 @@ def addresses(markdown: str) -> list[str]:
     return re.findall(r'(?:href|src)="([^"]*)"', MarkdownIt().enable("table").render(markdown))
 
 
+@pytest.mark.deep
 @pytest.mark.cluster("tools")  # pip downloads the build backend
 def test_the_description_in_a_released_wheel_links_to_the_files_of_the_repository(tmp_path: Path) -> None:
     files_url = "https://forge.example/owner/project/blob/v1/"

@@ -1,7 +1,7 @@
 """docs/your-first-upgrade.md and docs/runbook.md show what the product prints.
 
-Update the pages: UPDATE_GOLDEN=1 scripts/test tests/meta/docs/test_shown_output.py. Then check that their prose
-still fits.
+Update the pages: UPDATE_GOLDEN=1 scripts/test --deep tests/meta/docs/test_shown_output.py. Then check that their
+prose still fits.
 """
 
 import os
@@ -67,6 +67,7 @@ def diff_and_plan(repository: Path) -> list[str]:
     ]
 
 
+@pytest.mark.deep
 def test_first_upgrade_shows_its_diff_and_the_output_of_each_command(tmp_path: Path) -> None:
     page, homelab = ROOT / "docs/your-first-upgrade.md", Homelab()
     submit, _update_addons = COMMAND.findall(page.read_text(encoding="utf-8"))

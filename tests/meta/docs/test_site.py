@@ -32,7 +32,7 @@ def test_anchors_are_those_of_github() -> None:
     assert [anchor for _, anchor in anchors(FORGE.parse(page))] == ["g1", "1---for-or-not", "run_hook--co", "g1-1"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_every_page_has_the_structure_that_a_forge_shows_and_loads_only_its_own_files(tmp_path: Path) -> None:
     build(ROOT, tmp_path, FORGE_VARIABLES)
     for page in PAGES:
@@ -59,7 +59,14 @@ def test_links_lead_to_pages_or_to_the_forge(tmp_path: Path) -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("link", ["docs/gone.md", "docs/page.md#gone", "#gone", "gone.py", "tool.py#gone", "../root2"])
+@pytest.mark.parametrize(
+    "link",
+    [
+        "docs/page.md#gone",
+        "gone.py",
+        *(pytest.param(link, marks=pytest.mark.deep) for link in ("docs/gone.md", "#gone", "tool.py#gone", "../root2")),
+    ],
+)
 def test_broken_link_or_anchor_fails_the_build_and_is_named(
     link: str, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

@@ -51,6 +51,7 @@ def passing_without_the_gate(names: dict) -> list[str]:
     return passing
 
 
+@pytest.mark.deep
 @pytest.mark.filterwarnings("error::UserWarning")  # as the page recommends, and also for a placeholder image
 def test_tests_of_the_page_pass_with_its_config(tmp_path, monkeypatch):
     page, names = (ROOT / "docs/testing.md").read_text(), {}
@@ -69,6 +70,7 @@ def test_tests_of_an_example_pass_only_with_the_gate(path):
     assert passing_without_the_gate(names) == []
 
 
+@pytest.mark.deep
 def test_test_of_the_readme_fails_without_the_gate(monkeypatch):
     blocks, names = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL), {}
     monkeypatch.chdir(ROOT)

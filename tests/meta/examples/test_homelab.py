@@ -40,6 +40,7 @@ def test_example_passes_verify_without_a_warning() -> None:
     assert "0 errors, 0 warnings" in cli("verify", ".").output
 
 
+@pytest.mark.deep
 def test_new_kubernetes_version_replaces_all_seven_machines(repository: Path) -> None:
     config = repository / "rollout.yaml"
     config.write_text(config.read_text().replace("version: v1.35.4", "version: v1.35.5"))

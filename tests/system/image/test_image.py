@@ -38,7 +38,7 @@ def test_editing_guards_source_changes_image_reference_and_manifest(source: Path
     assert before.manifest != after.manifest
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_files_outside_package_and_pycache_do_not_change_image(source: Path) -> None:
     before = build.build(source)
     (source / "README.md").write_text("x")
@@ -49,7 +49,7 @@ def test_files_outside_package_and_pycache_do_not_change_image(source: Path) -> 
     assert build.build(source) == before
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rebuild_of_same_source_is_byte_identical(source: Path) -> None:
     first = build.build(source)
     content = first.archive.read_bytes()
@@ -68,7 +68,7 @@ def test_layer_digest_does_not_depend_on_umask(tmp_path: Path) -> None:
     assert len(digests) == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_pyc_files_refer_to_source_paths_inside_the_image_and_not_to_the_build_directory(source: Path) -> None:
     """The build directory differs on every build, so it must not appear in the bytecode."""
     archive = build.build(source).archive
