@@ -122,12 +122,6 @@ def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
 
 
 @pytest.fixture(scope="session")
-def deep(request: pytest.FixtureRequest) -> bool:
-    """Return whether `--deep` was given, in which case tests of variable length use their long form."""
-    return bool(request.config.getoption("--deep"))
-
-
-@pytest.fixture(scope="session")
 def promised(request: pytest.FixtureRequest) -> bool:
     """Return whether external tools and modules are required, which they are in CI and with `--cluster`."""
     return os.environ.get("CI") == "true" or bool(request.config.getoption("--cluster", default=False))
