@@ -50,7 +50,7 @@ def test_proven_worker_goes_without_the_word_and_its_successor_must_pass_the_che
 def test_replacement_stays_open_while_the_check_fails(lab):
     kill(lab, "w-2")
     lab.linstor.sync = lambda: None
-    run = replace_machine(lab, "w-2", HOUR / 2, **ENTRY, workersTimeout="1h")
+    run = replace_machine(lab, "w-2", HOUR / 2, **ENTRY, workersTimeout="20m")
     assert (run.exit != 0, lab.removed, len(lab.records)) == (True, ["w-2"], 1)
 
 

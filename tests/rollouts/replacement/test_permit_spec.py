@@ -85,9 +85,8 @@ def time_of_the_grant() -> float:
     return lab.grants[0].at
 
 
-@pytest.mark.parametrize(
-    "requests", [*range(3), *(pytest.param(requests, marks=pytest.mark.deep) for requests in range(3, 8))]
-)
+@pytest.mark.thorough
+@pytest.mark.parametrize("requests", range(8))
 def test_no_worker_is_removed_if_a_new_commit_races_with_the_granting_of_a_permit(requests):
     lab = approved_worker_rollout()
     lab.at(time_of_the_grant() - 0.15 - 0.3 * requests, lambda: lab.commit("w"))

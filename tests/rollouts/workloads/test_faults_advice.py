@@ -38,7 +38,6 @@ def test_test_that_passes_on_no_node_is_not_named_once_nothing_is_to_be_replaced
     assert "dns" not in lab.advice() + preview(lab)
 
 
-@pytest.mark.deep
 def test_status_after_a_revert_names_the_machines_that_a_run_replaces_again():
     lab, _ = held_after("w-2", "w")
     lab.stop_run()
