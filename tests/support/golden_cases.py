@@ -1,4 +1,4 @@
-"""Golden files with a section for each case of a test. To rewrite one: UPDATE_GOLDEN=1 python -m pytest FILE."""
+"""Golden files with a section for each case of a test. To rewrite one: UPDATE_GOLDEN=1 scripts/test --deep FILE."""
 
 import os
 import re

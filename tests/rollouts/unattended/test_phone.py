@@ -1,6 +1,6 @@
 """What a person reads on a phone, and whether its advice about the next run comes true.
 
-Update the golden file: UPDATE_GOLDEN=1 scripts/test tests/rollouts/unattended/test_phone.py
+Update the golden file: UPDATE_GOLDEN=1 scripts/test --deep tests/rollouts/unattended/test_phone.py
 """
 
 import json

@@ -1,6 +1,6 @@
 """`status`, `explain`, `report` and the notifications say each thing once, and lead with the cause.
 
-Update the golden file: UPDATE_GOLDEN=1 scripts/test tests/rollouts/unattended/test_screens.py
+Update the golden file: UPDATE_GOLDEN=1 scripts/test --deep tests/rollouts/unattended/test_screens.py
 """
 
 import os

@@ -1,6 +1,6 @@
 """By default a report has the machines, the waits that cost time and one failure, in 30 lines for six machines.
 
-Update the golden files: UPDATE_GOLDEN=1 python -m pytest --thorough tests/workflows/report/test_brevity.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --deep tests/workflows/report/test_brevity.py
 """
 
 import json

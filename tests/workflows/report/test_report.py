@@ -1,6 +1,6 @@
 """The report of a finished run, built from its Workflow, Lease and Events.
 
-Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/workflows/report/test_report.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --deep tests/workflows/report/test_report.py
 """
 
 import os

@@ -1,6 +1,6 @@
 """The output of `status` and `explain` for a cluster, printed at 80 columns.
 
-Update the golden files: UPDATE_GOLDEN=1 python -m pytest tests/workflows/status/test_screens.py
+Update the golden files: UPDATE_GOLDEN=1 python -m pytest --deep tests/workflows/status/test_screens.py
 """
 
 import os
