@@ -260,7 +260,6 @@ def test_explain_does_not_offer_to_close_the_replacement_of_a_starting_successor
     assert [each.text for each in world.remedies() if "a-4" in each.text] == []
 
 
-@pytest.mark.deep
 def test_after_a_revert_the_other_remedies_say_what_they_mean_for_the_successor():
     _, run, *others = (each.text for each in reverted(**ONLY_A_HOOK).remedies())
     assert says(run, "start a run", "keeps a-3")

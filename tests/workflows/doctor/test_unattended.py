@@ -168,7 +168,6 @@ def test_recorded_generation_is_no_lost_event(make_pass, doctor, cluster):
     assert problems(doctor, "last-event")[1] == []
 
 
-@pytest.mark.deep
 def test_doctor_wants_a_ping_url_and_somebody_to_notify(doctor, cluster, folder):
     # The exit code must depend on this check alone, and this cluster is not connected.
     needing_access = dict.fromkeys(("disruptionBudgets", "localVolumes", "workloads"), False)

@@ -227,7 +227,6 @@ def test_existing_file_is_installed_with_a_line_on_the_safeguards_that_are_off(r
     assert "safeguards that are off: preconditions.workloads\n" in install("--no-apply").stderr
 
 
-@pytest.mark.deep
 def test_no_apply_says_what_is_gated(run: Run, install: Run, cluster: Installation) -> None:
     run("init", *IMAGE)
     assert "Nothing is gated until the manifests are applied" in install("--no-apply", "--yes").stderr

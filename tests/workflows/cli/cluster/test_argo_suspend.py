@@ -87,7 +87,6 @@ def test_stopping_suspended_run_does_not_grant_approval(lab: Enforced) -> None:
     assert (workflow(lab)["status"], read_given_approvals(workflow(lab))) == (nodes, frozenset())
 
 
-@pytest.mark.deep
 def test_stopping_run_is_not_said_to_take_a_machine(lab: Enforced) -> None:
     def claims() -> tuple[bool, bool]:
         return "goes next" in lab.cli("status").stdout, "can still grant" in lab.cli("gate", "close").stdout
