@@ -98,12 +98,16 @@ def stage(management: Management, remediating_template: None, request: pytest.Fi
 def played(stage: Stage, request: pytest.FixtureRequest) -> Iterator[Any]:
     """Provide the result of the scenario named in this test's `plays` marker.
 
-    The scenario's Workflows are deleted after its last test, unless any test failed.
+    The scenario's Workflows are deleted after its last test, unless any test failed. The test clusters go after the
+    last scenario, because the controllers would keep reconciling them beside the remaining tests.
     """
     scenario = request.node.get_closest_marker("plays").args[0]
     yield stage.outcome(scenario)
-    if request.node is _last_tests(request.session)[scenario] and not request.session.testsfailed:
+    last_tests = _last_tests(request.session)
+    if request.node is last_tests[scenario] and not request.session.testsfailed:
         stage.forget(scenario)
+    if request.node is max(last_tests.values(), key=request.session.items.index):
+        stage.close()
 
 
 def _last_tests(session: pytest.Session) -> dict[Scenario, pytest.Item]:
