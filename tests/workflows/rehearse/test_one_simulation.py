@@ -60,6 +60,7 @@ def hook(name: str) -> dict[str, Any]:
             },
             "a person approves",
             id="waits",
+            marks=pytest.mark.deep,
         ),
         pytest.param(
             {"workers": [WEB]}, {"enforce": False}, "deleting 1 (web-1)", id="watch mode", marks=pytest.mark.deep

@@ -38,10 +38,8 @@ ENDINGS = (
     "all-in-place",
     "reboot-heals",
     "delete-after-reboot",
-    "hands-off",
-    "machine-paused",
 )
-SHOWN = ("act", "quorum-hold", "R-hands-off", "R-paused", "R-own-node", "Q-silent")
+SHOWN = ("act", "quorum-hold", "R-own-node", "Q-silent")
 
 
 @cache

@@ -12,7 +12,7 @@ from tests.system.cluster.gate.test_interruptions import kill
 from tests.system.cluster.support.argo_server import Server, listening
 from tests.system.cluster.support.management import Management, Object, Run
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 SOAK, DEADLINE = 60, 240
 
 
@@ -39,7 +39,6 @@ def resume(server: Server, run: Run) -> None:
     server.ask(f"workflows/{run.namespace}/{run.name}/resume", "PUT", {})
 
 
-@pytest.mark.deep
 def test_run_succeeds_even_if_its_pods_are_killed_while_it_waits_for_soak_time_or_approval(
     new_lab: NewLab, server: Server
 ) -> None:
@@ -94,7 +93,6 @@ def test_an_approval_does_not_cover_a_later_commit(new_lab: NewLab) -> None:
     assert lab.available(WEB, 2) == 1
 
 
-@pytest.mark.deep
 def test_a_run_that_is_ended_while_suspended_fails_and_approves_nothing(new_lab: NewLab, server: Server) -> None:
     lab = new_lab({CP: 1, WEB: 1}, settings={"approval": {"beforeWorkers": True}})
     lab.commit(1, WEB)

@@ -1,4 +1,4 @@
-"""The semaphore that maxConcurrentClusters adds to the exported manifests."""
+"""The steps in which a run waits: for an approval, or for the semaphore of maxConcurrentClusters."""
 
 import json
 from pathlib import Path
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from tests.support.export.fleets import fleet
-from tests.workflows.manifests.reading import step
+from tests.workflows.manifests.reading import part, step
 from workflows import template
 from workflows.exporter.overlay import render_overlay
 from workflows.manifests import settings
@@ -53,6 +53,25 @@ def test_run_does_not_hold_the_max_concurrent_clusters_semaphore_while_it_is_sus
 def test_workers_do_not_roll_if_the_control_planes_step_ended_the_run_after_a_wait(keys: dict[str, Any]) -> None:
     conditions = step(template.build(site(**keys)), "workers")["when"].split(" && ")
     assert "{{=(steps['control-plane'].outputs?.parameters?.['decision'] ?? '') in ['', 'roll']}}" in conditions
+
+
+@pytest.mark.thorough
+def test_approval_is_asked_for_this_run_and_key_and_the_scope_starts_over_only_if_the_wait_says_so() -> None:
+    built = template.build(site(approval={"beforeWorkers": True}))
+    ((_, approval),) = part(built, "waiting")["steps"]
+    given = {each["name"]: each["value"] for each in approval["arguments"]["parameters"]}
+    assert approval["when"] == "'{{inputs.parameters.suspend}}' == 'indefinite'"
+    assert (given["run"], given["key"]) == ("{{workflow.uid}}", "{{inputs.parameters.key}}")
+
+    _, (wait,), (restart,) = part(built, "roll-workers")["steps"]
+    assert wait["when"] == "{{=(steps['roll'].outputs?.parameters?.['suspend'] ?? '') != ''}}"
+    assert restart["when"] == (
+        "{{=steps.wait.status == 'Succeeded' && (steps['wait'].outputs?.parameters?.['decision'] ?? '') == 'roll'}}"
+    )
+    assert {"name": "again", "value": "true"} in restart["arguments"]["parameters"]
+    assert part(built, "supervise-workers")["steps"][0] == [
+        {"name": "preflight", "template": "preflight", "when": "{{inputs.parameters.again}}"}
+    ]
 
 
 @pytest.mark.thorough
