@@ -173,6 +173,7 @@ def test_preflight_refusal_names_the_paused_cluster_or_pool(
 
 
 @pytest.mark.parametrize("kind", ["machines", "machinesets"])
+@pytest.mark.deep
 def test_preflight_refusal_names_a_paused_machine_or_machine_set(management: Management, talos: str, kind: str) -> None:
     name = management.list(kind, labels=WORKERS)[0]["metadata"]["name"]
     pause = {"metadata": {"annotations": {PAUSED: "true"}}}
@@ -184,6 +185,7 @@ def test_preflight_refusal_names_a_paused_machine_or_machine_set(management: Man
     assert "[paused]" in said
 
 
+@pytest.mark.deep
 def test_paused_machine_deployments_are_refused_as_paused_not_as_parallel_rollouts(
     management: Management, talos: str
 ) -> None:
@@ -215,6 +217,7 @@ def test_paused_machine_deployments_are_refused_as_paused_not_as_parallel_rollou
     assert f"MachineDeployment {NAME}-more is paused" in said
 
 
+@pytest.mark.deep
 def test_infrastructure_kind_unknown_to_the_api_server_is_not_reported_as_a_missing_permission(
     management: Management, talos: str
 ) -> None:
@@ -230,6 +233,7 @@ def test_infrastructure_kind_unknown_to_the_api_server_is_not_reported_as_a_miss
     assert set(re.findall(r"\[([-a-z]+)\]", said)) == {"paused"}
 
 
+@pytest.mark.deep
 def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_cluster_wide_budget(
     management: Management, talos: str
 ) -> None:
@@ -241,6 +245,7 @@ def test_preflight_refuses_to_roll_out_control_plane_and_workers_under_one_clust
     assert "[shared-budget]" in said
 
 
+@pytest.mark.deep
 def test_preflight_reports_a_replica_change_as_scaling_and_exits_0(management: Management, talos: str) -> None:
     with frozen(management), changed(management, TCP, {"spec": {"replicas": 5}}, {"spec": {"replicas": 3}}):
         code, said = ask(management)
@@ -287,6 +292,7 @@ def test_machine_down_outside_a_rollout_is_reported_as_unhealthy(management: Man
     ready(management, ("talos", NAME))
 
 
+@pytest.mark.deep
 def test_preflight_for_an_unknown_cluster_exits_with_code_3(management: Management) -> None:
     done = management.guards("preflight", "--cluster-name", "nowhere")
     assert done.returncode == 3
@@ -297,6 +303,7 @@ def test_step_exits_78_if_the_image_is_incompatible_with_the_workflow_template(m
     assert management.guards("preflight", "--cluster-name", "x", "--contract", "0").returncode == 78
 
 
+@pytest.mark.deep
 def test_submit_with_an_invalid_scope_exits_with_code_2(management: Management) -> None:
     done = management.workflows("submit", "--cluster", NAME, "--scope", "worker")
     assert done.returncode == 2
@@ -360,6 +367,7 @@ def test_submit_without_permission_exits_with_code_77(management: Management, le
     assert "not permitted: get workflowtemplates.argoproj.io in namespace argo" in done.stderr
 
 
+@pytest.mark.deep
 def test_workers_only_run_is_refused_if_the_cluster_has_no_machine_deployment(
     management: Management, talos: str
 ) -> None:

@@ -44,6 +44,7 @@ def cordons(api: Api) -> dict[str, str | None]:
     return {node["metadata"]["name"]: mark(node) for node in nodes}
 
 
+@pytest.mark.deep
 def test_talos_control_plane_node_is_uncordoned_after_a_stop_and_drained_before_its_permit(new_lab: NewLab) -> None:
     lab = new_lab({CP: 3}, settings={"preconditions": {"localVolumes": True}})
     with stand_in(lab.management, lab.namespace, lab.site.parent / "workload") as (workload, server):

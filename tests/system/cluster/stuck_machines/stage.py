@@ -51,6 +51,8 @@ class Stage:
         self._pool.shutdown(cancel_futures=True)
         for name in self._founded:
             self._management.kubectl("delete", "cluster", name, "--wait=false", "--ignore-not-found")
+            for machine in machines(self._management, name, "control-plane"):  # a test's hook would keep it deleting
+                clean(self._management, "machines", machine)
 
     def _play(self, scenario: Scenario) -> Any:
         name = self._free.get()

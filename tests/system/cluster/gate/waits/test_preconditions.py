@@ -62,6 +62,7 @@ def test_skipped_minor_version_and_missing_templates_cause_no_machine_removal(ne
     assert (lab.available(CP, 1), [each.pool for each in lab.seen.departures]) == (3, [CP, CP, CP, WEB])
 
 
+@pytest.mark.deep
 def test_a_removed_kubelet_flag_causes_no_machine_removal(new_lab: NewLab) -> None:
     """The flag is in the workers' template, which the run must be allowed to read."""
     lab = new_lab({CP: 3, WEB: 1}, layout=KUBEADM, settings=SETTINGS)
