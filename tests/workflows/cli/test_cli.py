@@ -105,7 +105,7 @@ def test_export_check_passes_after_export_and_fails_after_manual_edit(run: Run, 
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("flags", [(), ("--only", "homelab-workers"), ("--image",)])
 def test_command_after_a_failed_check_keeps_its_flags_and_makes_it_pass(
     run: Run, folder: Path, flags: tuple[str, ...]
@@ -133,7 +133,7 @@ def test_export_never_overwrites_a_hand_written_file(run: Run, folder: Path) -> 
     assert mine.read_text() == "kind: WorkflowTemplate\n"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_lists_the_resources_that_the_user_must_add_to_their_own_kustomization(run: Run, folder: Path) -> None:
     mine = folder / "overlay/management/argo-workflows/kustomization.yaml"
     mine.parent.mkdir(parents=True)

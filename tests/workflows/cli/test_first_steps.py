@@ -61,7 +61,7 @@ def test_init_without_a_kubeconfig_suggests_an_offline_command_that_works(
     assert SITE.exists()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_init_writes_the_json_schema_file_that_the_generated_config_refers_to() -> None:
     Path("site").mkdir()
     assert cli(f"{INIT} --site site/lab.yaml").exit_code == 0
@@ -162,7 +162,7 @@ def test_window_written_in_words_fails_export_with_the_accepted_form(window: str
     assert hint in result.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_without_cel_library_warns_but_writes_the_same_files_as_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
     configure(checks=[check("object.status.phase == 'Running'")])
     with monkeypatch.context() as patched:

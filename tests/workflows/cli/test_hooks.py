@@ -84,6 +84,7 @@ def test_plan_lists_the_hooks(run: Run, cluster: Installation) -> None:
     assert line in " ".join(run("plan").stdout.split())
 
 
+@pytest.mark.deep
 def test_doctor_reports_no_problem_if_the_configured_hooks_are_installed(run: Run, cluster: Installation) -> None:
     assert [line.split()[1] for line in run("doctor").stdout.splitlines() if line[0] not in "✔ "] == [
         "connection",
@@ -101,6 +102,7 @@ def test_doctor_notices_a_changed_container_hook(run: Run, cluster: Installation
     assert "differs from what export writes" in run("doctor").stdout
 
 
+@pytest.mark.deep
 def test_doctor_warns_about_missing_hook_service_account_and_template(run: Run, cluster: Installation) -> None:
     cluster.remove("ServiceAccount", "rook")
     cluster.remove("WorkflowTemplate", "ops")

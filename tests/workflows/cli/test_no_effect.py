@@ -44,6 +44,7 @@ def test_flag_without_effect_gets_a_warning(warnings, command, flag):
     assert f"{flag.split()[0]} has no effect" in warnings(f"{command} {flag}")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("command", "flag"),
     [(SUBMIT, "--repair-after 5m"), (f"{SUBMIT} --all", "--repair-after 5m"), (SUBMIT, "--repair")],
@@ -73,10 +74,12 @@ def test_export_names_the_waivers_that_it_cannot_match(warnings):
     assert "downgrade/storage" not in text
 
 
+@pytest.mark.deep
 def test_export_reports_a_worker_order_in_watch_mode(warnings):
     assert "workerOrder of default/lab has no effect" in warnings("export", {"workerOrder": ["a"]}, enforce=False)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("names", "keys", "warns"),
     [("web db", {}, True), ("db web", {}, False), ("web db", {"workerOrder": ["db"]}, False)],
@@ -108,6 +111,7 @@ def test_export_warns_of_kept_disks_under_sidero(warnings, kind):
     assert f"storage-setup/{kind}/kept" in warnings("export", enforce=True, storage=[{"kind": kind, "disks": "kept"}])
 
 
+@pytest.mark.deep
 def test_export_accepts_kept_disks_under_another_provider(warnings):
     metal3 = {"version": "v1beta1", "machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
     cluster = {"infrastructure": [metal3], "storage": [{"kind": "rook", "disks": "kept"}]}
@@ -154,6 +158,7 @@ def test_export_reports_an_ignored_line_about_storage(warnings, top, clusters, e
     assert expected in warnings("export", storage=[top], clusters=clusters, **keys)
 
 
+@pytest.mark.deep
 def test_export_accepts_a_storage_entry_that_only_some_clusters_replace(warnings):
     slow = ENFORCED | {"name": "slow", "storage": [LONGHORN | {"grace": "1h"}]}
     assert "no effect" not in warnings("export", enforce=True, storage=[LONGHORN], clusters=[ENFORCED, slow])

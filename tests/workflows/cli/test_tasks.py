@@ -30,6 +30,7 @@ def test_help_opens_with_the_everyday_commands_and_lists_every_command_once():
     assert re.findall(r"(?m)^  ([a-z]+) ", first_section) == ["install", "plan", "submit", "status", "explain", "stop"]
 
 
+@pytest.mark.deep
 def test_no_help_shows_an_internal_flag_or_the_number_of_a_rule():
     texts = {name: help_of(name) for name in COMMANDS}
     texts |= {f"gate {name}": help_of("gate", name) for name in COMMANDS["gate"].commands}

@@ -117,7 +117,7 @@ def test_ctrl_c_during_first_output_exits_with_code_130(ended: Run, monkeypatch:
     assert ended(line)[0] == 130
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> None:
     (tmp_path / "typer.py").write_text("raise KeyboardInterrupt\n")
     environment = os.environ | {"PYTHONPATH": f"{tmp_path}:{ROOT}"}
@@ -138,7 +138,7 @@ def test_ctrl_c_during_imports_exits_silently_with_code_130(tmp_path: Path) -> N
         ("--install-completion", 1, "pool.yaml: File exists. Next: ls -ld"),
     ],
 )
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_file_given_for_a_directory_or_the_reverse_fails_without_traceback(
     ended: Run, folder: Path, monkeypatch: pytest.MonkeyPatch, line: str, code: int, said: str
 ) -> None:
@@ -161,7 +161,7 @@ def test_export_fails_if_its_output_directory_is_a_file(ended: Run, folder: Path
     assert "error: overlay: seen a file, expected a folder. Nothing was written." in said
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_fails_if_an_output_file_is_a_directory(ended: Run, folder: Path) -> None:
     (folder / TEMPLATE).mkdir(parents=True)
     code, said = ended("export")
@@ -169,7 +169,7 @@ def test_export_fails_if_an_output_file_is_a_directory(ended: Run, folder: Path)
     assert f"error: {TEMPLATE}: cannot be read (Is a directory). Nothing was written." in said
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_into_an_unwritable_directory_fails(ended: Run, folder: Path) -> None:
     (folder / "overlay").symlink_to("/proc")  # unwritable even for root
     code, said = ended("export")
@@ -190,7 +190,7 @@ def test_rejected_credentials_exit_with_code_77(ended: Run, api: FakeApi, line: 
     assert "Next:\n      kubectl --context mgmt auth whoami" in said
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_submit_reports_http_401_as_refused_or_expired_credentials_and_not_as_an_rbac_error(
     ended: Run, api: FakeApi
 ) -> None:

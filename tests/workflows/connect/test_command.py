@@ -208,6 +208,7 @@ def test_self_managed_cluster_needs_no_other_access(world: World) -> None:
     assert list(own.all(*ACCOUNT_KINDS)) == ["Secret/default/homelab-kubeconfig"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("keys", "where"),
     [
@@ -222,6 +223,7 @@ def test_missing_namespace_is_named_before_anything_is_written(world: World, key
     assert f"Namespace new does not exist in {where}" in error
 
 
+@pytest.mark.deep
 def test_address_that_only_pods_reach_is_stored_with_a_warning_and_is_remembered(world: World) -> None:
     with closing(Api()) as silent:
         silent.on_connection = lambda _: None
@@ -239,6 +241,7 @@ def test_address_with_another_certificate_or_of_another_cluster_is_not_stored(wo
     assert world.refused("--server", "http://127.0.0.1:1")[0] == Exit.USAGE
 
 
+@pytest.mark.deep
 def test_token_that_the_cluster_no_longer_accepts_is_renewed_by_the_printed_steps(world: World) -> None:
     world.connect()
     place = "", "secrets", "kube-system", "capi-rollout-reader"
@@ -263,6 +266,7 @@ def test_reader_that_a_further_binding_makes_powerful_is_not_stored(world: World
     assert keys(world) == {}
 
 
+@pytest.mark.deep
 def test_token_that_is_never_issued_names_the_controller_manager(world: World) -> None:
     world.workload.issues_tokens = False
     result = world.run("connect")
@@ -287,6 +291,7 @@ def test_cluster_must_be_in_the_config_file_and_print_excludes_the_other_modes(w
     assert world.refused()[1].endswith("Next: add --cluster homelab")
 
 
+@pytest.mark.deep
 def test_flags_of_the_command_that_a_held_run_prints_are_accepted(world: World) -> None:
     world.management.put(item("v1", "Namespace", "runs"))
     world.connect("--cluster", "homelab", "--cluster-namespace", "default", "-n", "runs")

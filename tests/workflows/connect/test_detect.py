@@ -53,6 +53,7 @@ def test_connect_proposes_each_system_without_an_entry_and_says_how_far_it_was_t
     assert notes(world) == [rook, longhorn]
 
 
+@pytest.mark.deep
 def test_linstor_is_proposed_in_the_namespace_of_its_controller_and_said_to_be_untried(world: World) -> None:
     world.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
     (note,) = notes(world)
@@ -83,6 +84,7 @@ def test_entry_for_one_namespace_leaves_the_databases_of_the_others_to_propose(w
     assert note.endswith('- {kind: cloudnativepg, namespace: "default", disks: wiped|kept}')
 
 
+@pytest.mark.deep
 def test_leftover_crd_and_external_ceph_are_not_proposed(world: World) -> None:
     world.workload.serve("longhorn.io", "v1beta2", "Node")
     world.workload.put(CEPH | {"spec": {"external": {"enable": True}}})
@@ -146,6 +148,7 @@ def test_init_writes_entries_that_load_only_once_the_user_has_chosen_the_disks(i
     assert entries == [("rook", "rook-ceph"), ("longhorn", "2024"), ("cloudnativepg", "")]
 
 
+@pytest.mark.deep
 def test_init_works_if_the_workload_cluster_cannot_be_reached(init: World) -> None:
     init.workload.close()
     result = init.run("init")

@@ -105,6 +105,7 @@ def claim(name: str, phase: str, **spec: str) -> dict[str, Any]:
     return item("v1", "PersistentVolumeClaim", f"argo/{name}", spec=spec, status={"phase": phase})
 
 
+@pytest.mark.deep
 def test_claims_and_secrets_of_applied_hooks_must_be_usable(world: World) -> None:
     volumes = [
         *({"persistentVolumeClaim": {"claimName": name}} for name in ("bound", "pending", "late", "absent", "{{x}}")),

@@ -72,11 +72,12 @@ def test_reader_may_read_logs_only_in_the_tests_namespace(connected):
     assert not connected.workload.allows("capi-rollout-reader", asked | {"namespace": "shop"})
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "keys",
     [
         {"preconditions": {"nodeTest": False}},
-        pytest.param({"preconditions": ON, "clusters": [cluster(enforce=False)]}, marks=pytest.mark.deep),
+        {"preconditions": ON, "clusters": [cluster(enforce=False)]},
     ],
 )
 def test_turning_it_off_is_reported_until_connect_removes_it(connected, keys):
@@ -103,6 +104,7 @@ def test_namespace_that_is_somebody_elses_or_terminating_is_refused(world):
     assert "still being deleted" in world.refused("--yes")[1]
 
 
+@pytest.mark.deep
 def test_printed_test_is_left_to_gitops(world):
     world.configure(preconditions=ON)
     manifests = list(yaml.safe_load_all(world.connect("--print").stdout))

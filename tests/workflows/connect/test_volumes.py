@@ -54,6 +54,7 @@ def test_doctor_passes_no_volumes_unread_and_only_warns_where_a_run_does(world):
     assert doctor_row(world)["result"] == "unknown"
 
 
+@pytest.mark.deep
 def test_doctor_asks_about_a_system_without_volumes_with_the_runs_account(init):
     init.workload.put(item("piraeus.io/v1", "LinstorSatellite", "host-1"))
     entry, _check = printed_lines(init.run("init").stderr)

@@ -82,7 +82,7 @@ def test_doctor_fails_if_no_argo_controller_matches_the_namespace_and_instance_i
     assert named in seen, seen
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_fails_if_no_controller_has_the_configured_instance_id(
     run: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -116,7 +116,7 @@ def test_doctor_reports_unknown_if_controller_config_is_unreadable(
         assert [result for result, _ in check(run, cluster, folder, name)] == ["unknown"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_reports_applied_argo_objects_that_lack_the_configured_controller_instance_id(
     run: Run, cluster: Installation, folder: Path
 ) -> None:

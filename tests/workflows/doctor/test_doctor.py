@@ -308,7 +308,7 @@ def test_doctor_names_the_health_patch_for_an_argo_cd_in_another_cluster(doctor:
     assert "patch configmap argocd-cm" in row["next"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_reports_missing_cluster_and_missing_talos_credential(doctor: Run, folder: Path) -> None:
     """The config file names a Cluster that does not exist and that has no Talos credential."""
     site = folder / "rollout.yaml"
@@ -329,13 +329,13 @@ def test_doctor_with_output_format_name_lists_only_failed_checks(doctor: Run, cl
     assert doctor("-o", "name").stdout == "gates\nimage\n"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("role", "end", "result", "seen"),
     [
-        pytest.param("os:operator", NEXT_YEAR, "good", "until 2027-01-01", marks=pytest.mark.deep),
+        ("os:operator", NEXT_YEAR, "good", "until 2027-01-01"),
         ("os:operator", datetime(2026, 1, 1, tzinfo=UTC), "bad", "its client certificate"),
-        pytest.param("os:reader", NEXT_YEAR, "bad", "os:reader", marks=pytest.mark.deep),
+        ("os:reader", NEXT_YEAR, "bad", "os:reader"),
     ],
 )
 def test_doctor_validates_role_and_expiry_of_talos_credential(

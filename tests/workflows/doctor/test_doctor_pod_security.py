@@ -118,6 +118,7 @@ def test_generated_event_bus_that_runs_as_root_is_reported(
     assert [result for result, _ in check(run, cluster, folder, "pod-security")] == results
 
 
+@pytest.mark.deep
 def test_documented_setting_passes_and_is_that_of_the_test_cluster(
     run: Run, cluster: Installation, folder: Path
 ) -> None:

@@ -129,7 +129,7 @@ def test_command_that_needs_the_objects_says_not_known_and_changes_nothing(
     assert {request.split()[0] for request in cluster.seen if "accessreviews" not in request} == {"GET"}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_status_still_shows_the_machines_under_an_unknown_argo(run: Run, cluster: Installation) -> None:
     serve_only(cluster, *ARGO)
     done = run("status")

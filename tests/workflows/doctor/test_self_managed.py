@@ -93,6 +93,7 @@ def test_each_kind_of_tie_to_one_node_is_a_warning(doctor: Run, cluster: Install
         assert "hunter2" not in row
 
 
+@pytest.mark.deep
 def test_controllers_that_can_move_pass(doctor: Run, cluster: Installation) -> None:
     cluster.objects += [deployment(pod, f"free-{number}") for number, pod in enumerate(MOVABLE)]
     assert problems(doctor, "self-managed") == (0, [])

@@ -80,7 +80,7 @@ def test_sync_period_detection_ignores_the_kubeadm_controller_if_no_cluster_uses
     assert detect_sync_period([core], ["kubeadm"]) is None
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("args", "path", "value"), [(["--leader-elect"], "args/-", "--sync-period=1m"), ([], "args", ["--sync-period=1m"])]
 )

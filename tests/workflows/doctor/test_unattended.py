@@ -114,6 +114,7 @@ def test_refused_ping_fails_the_pass_without_showing_the_url(make_pass, outside)
     assert "s3cret" not in log
 
 
+@pytest.mark.deep
 def test_last_step_of_a_fleet_only_pings(make_pass, cluster, outside, folder, monkeypatch):
     monkeypatch.setattr("workflows.manifests.backstop.CLUSTERS_PER_STEP", 1)
     cluster.apply(configured(folder, clusters=[*CONFIG["clusters"], {"name": "lab", "infrastructure": METAL}]))
@@ -188,6 +189,7 @@ def test_doctor_says_what_stays_unreported_without_a_ping(doctor, cluster, folde
     assert unreported in " ".join(doctor().stdout.split())
 
 
+@pytest.mark.deep
 def test_doctor_reports_a_suspended_left_over_or_missing_backstop(doctor, cluster, folder):
     cluster.the("CronWorkflow", "")["spec"]["suspend"] = True
     assert "argo cron resume" in problems(doctor, "backstop")[1][0]

@@ -29,6 +29,7 @@ def test_install_bundle_is_complete_and_applies_rollout_permits_before_admission
     assert kinds.index("RolloutPermit") < kinds.index("ValidatingAdmissionPolicyBinding") < kinds.index("Sensor")
 
 
+@pytest.mark.deep
 def test_enabling_install_bundle_causes_no_new_verify_finding(bundled: Site, tmp_path: Path) -> None:
     export(bundled.model_copy(update={"bundle": False}), tmp_path)
     before = report(tmp_path).findings

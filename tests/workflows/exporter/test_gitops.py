@@ -70,7 +70,7 @@ def test_export_lists_entries_missing_from_user_kustomizations(site: Site, gitop
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_migrated_kustomization_that_lists_the_template_is_told_of_the_drill(site: Site, gitops: Path) -> None:
     path = MANAGEMENT / "argo-workflows/kustomization.yaml"
     edited(gitops, path, {"resources": ["capi-rollout-workflowtemplate.yaml"]}, {})
@@ -80,7 +80,7 @@ def test_migrated_kustomization_that_lists_the_template_is_told_of_the_drill(sit
     assert todo.add["resources"] == ["capi-rollout-drill-workflowtemplate.yaml"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_gitops_docs_quote_the_missing_entries_message_exactly(site: Site, gitops: Path, repository: Path) -> None:
     (todo,) = [todo for todo in export(site, gitops).todos if todo.path.parent.name == "argo-workflows"]
 
@@ -102,7 +102,7 @@ def test_overlay_builds_after_the_user_makes_the_manual_edits_that_export_lists(
     assert kinds == ["Namespace", "WorkflowTemplate", "WorkflowTemplate"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_installation_without_the_drill_gets_a_note_and_no_required_edit(site: Site, gitops: Path) -> None:
     drill = "capi-rollout-drill-workflowtemplate.yaml"
     for todo in export(site, gitops).todos:
@@ -115,7 +115,7 @@ def test_installation_without_the_drill_gets_a_note_and_no_required_edit(site: S
     assert sum(drill in note for note in exported.notes) == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site, gitops: Path) -> None:
     """A kustomization entry for a file that `export` deleted must be reported, or kustomize would fail at the next
     sync.
@@ -132,7 +132,7 @@ def test_export_reports_kustomization_entries_for_deleted_files(watch_site: Site
     assert 'not there:\nresources:\n- "./sensor-capi-rollout.yaml"\n' in told[0].text()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("name", ["kustomization.yml", "Kustomization"])
 def test_user_kustomization_with_alternative_file_name_is_recognized(name: str, site: Site, gitops: Path) -> None:
     """`export` must not add a kustomization.yaml beside the user's file, because kustomize rejects
@@ -246,7 +246,7 @@ def test_export_fails_if_the_users_kustomization_pins_a_different_image_tag_than
     export(site, gitops)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_warns_that_renovate_skips_a_kustomize_image_entry_with_separate_tag_and_digest_fields(
     site: Site, gitops: Path
 ) -> None:
@@ -283,7 +283,7 @@ def test_export_reports_but_keeps_folder_of_cluster_that_config_no_longer_refers
     assert export(renamed, gitops).notes == ()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_asks_the_user_to_add_the_secret_generator_to_the_kustomization_once_secrets_are_set(
     site: Site, rich_site: Site, tmp_path: Path
 ) -> None:
@@ -294,7 +294,7 @@ def test_export_asks_the_user_to_add_the_secret_generator_to_the_kustomization_o
     assert todo.add == {"generators": ["capi-rollout-secret-generator.yaml"]}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_with_image_follows_a_new_image_name_unless_the_user_replaces_the_old_one(
     site: Site, tmp_path: Path
 ) -> None:

@@ -187,7 +187,7 @@ def test_talosctl_rejects_invalid_patches_that_built_in_checks_miss(patch: str, 
     assert refused(site_with(tmp_path, [DISK, patch, WATCHDOG])) == [1]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.usefixtures("real")
 def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos_version(tmp_path: Path) -> None:
     (warning,), validation, _ = checked(site_with(tmp_path, ["machine: {install: {fresh: a}}"], "v1.99"))
@@ -196,7 +196,7 @@ def test_unknown_patch_key_is_only_a_warning_if_talosctl_is_older_than_the_talos
     assert refused(site_with(tmp_path, ["machine: {install: {wipe: 3}}"], "v1.99")) == [0]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.usefixtures("real")
 def test_talosctl_accepts_example_patches_combined_with_server_class_patches(site: Site, repository: Path) -> None:
     warnings, validation, _ = checked(site)

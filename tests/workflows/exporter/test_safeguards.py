@@ -97,7 +97,7 @@ def test_export_prints_them_beside_its_output(config: Any, expected: str, tmp_pa
     assert (expected in result.stderr, expected in result.stdout) == (True, False)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_repeats_the_needs_for_a_new_cluster_but_not_for_a_changed_pool(tmp_path: Path) -> None:
     def names_needs(config: Any) -> bool:
         (path := tmp_path / "rollout.yaml").write_text(yaml.safe_dump(config))

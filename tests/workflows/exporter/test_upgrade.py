@@ -155,7 +155,7 @@ def test_removing_the_byte_order_mark_from_a_patch_file_changes_the_exported_man
     assert run(tmp_path, "--check")[0] == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_byte_order_mark_in_patch_file_is_reported_only_on_the_first_export(tmp_path: Path) -> None:
     restored(tmp_path, "bom")
     shutil.rmtree(tmp_path / "overlay")

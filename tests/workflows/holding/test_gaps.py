@@ -164,9 +164,10 @@ def without_binding(cluster):
     cluster.simulation.admission.has_binding = False
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("edit", "failed"),
-    [(None, set()), (without_binding, {"gate"}), pytest.param(release("0.5.12"), {"gate"}, marks=pytest.mark.deep)],
+    [(None, set()), (without_binding, {"gate"}), (release("0.5.12"), {"gate"})],
 )
 def test_drill_from_python_has_the_rows_of_the_command(run, installed, monkeypatch, edit, failed):
     cluster = installed("talos")
@@ -216,6 +217,7 @@ def test_provider_with_a_kubeconfig_is_not_called_gated_if_its_user_matters(run,
     assert (f"{provider}, gated" in output) is not is_in_doubt
 
 
+@pytest.mark.deep
 def test_default_provider_is_no_fault_if_the_installed_one_is_unknown(run, installed, folder):
     installed("kubeadm", **KUBEADM).remove("WorkflowTemplate", "capi-rollout-orchestrator")
     (folder / "rollout.yaml").unlink()

@@ -100,6 +100,7 @@ def test_a_next_release_is_not_known_and_is_not_taken_for_the_other_provider(run
     assert "controlPlaneProvider" not in json.dumps(row)
 
 
+@pytest.mark.deep
 def test_doctor_warns_that_the_default_trigger_cannot_watch_the_forks_0_13(run, upgraded):
     upgraded("talos-community")
     assert "Argo Events does not watch its TalosControlPlane" in " ".join(run("doctor").output.split())

@@ -46,6 +46,7 @@ def test_note_names_the_server_without_a_bmc_and_leaves_the_setting_off(
     assert not load(folder / "rollout.yaml").hosts.reboot_freed
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("spec", [BMC, {"managementApi": {"endpoint": "plug.invalid"}}], ids=["BMC", "managementApi"])
 def test_no_note_if_only_a_server_outside_the_cluster_lacks_power_management(
     init: Run, cluster: Installation, servers: list[str], spec: dict
@@ -56,6 +57,7 @@ def test_no_note_if_only_a_server_outside_the_cluster_lacks_power_management(
     assert "[host-power]" not in result.stderr
 
 
+@pytest.mark.deep
 def test_init_succeeds_without_the_permission_to_list_servers(init: Run, cluster: Installation) -> None:
     serve(cluster, {})
     cluster.replies[f"{API}/servers"] = status(403, "forbidden")

@@ -61,7 +61,7 @@ def test_init_generates_config_from_live_cluster_using_only_reads(
     assert run("export").exit_code == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_init_includes_a_cluster_without_workers(init: Run, run: Run, cluster: Installation, folder: Path) -> None:
     edit(cluster, DEPLOYMENTS, list.clear)
     result = init()
@@ -112,7 +112,7 @@ def edit(cluster: Installation, path: str, change: Callable[[list[Any]], object]
     cluster.replies[path] = code, listed
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_init_disables_the_argo_events_trigger_if_no_event_bus_exists(
     init: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -121,7 +121,7 @@ def test_init_disables_the_argo_events_trigger_if_no_event_bus_exists(
     assert load(folder / "rollout.yaml").events.enabled is False
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_init_uses_argo_controllers_namespace_for_runs_if_namespace_argo_does_not_exist(
     init: Run, cluster: Installation, folder: Path
 ) -> None:
@@ -130,7 +130,7 @@ def test_init_uses_argo_controllers_namespace_for_runs_if_namespace_argo_does_no
     assert load(folder / "rollout.yaml").argo.namespace == "programs"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("image", ["localhost:5000/guards:1.0", f"quay.io/me/guards:v2@sha256:{'a' * 64}"])
 def test_init_writes_the_image_flag_to_the_config_without_a_placeholder_warning(
     run: Run, folder: Path, image: str
@@ -168,14 +168,14 @@ def test_init_reports_and_omits_a_cluster_that_it_does_not_support(
     assert load(folder / "rollout.yaml").protect is True
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("talos_version", "os_image", "tag"),
     [
         ("v1.5", "", "v1.12.6"),
-        pytest.param("v1.99", "", "v1.12.6", marks=pytest.mark.deep),
-        pytest.param("v1.13", "", "v1.13.0", marks=pytest.mark.deep),
-        pytest.param("v1.5", "Talos (v1.11.3)", "v1.12.6", marks=pytest.mark.deep),
+        ("v1.99", "", "v1.12.6"),
+        ("v1.13", "", "v1.13.0"),
+        ("v1.5", "Talos (v1.11.3)", "v1.12.6"),
         ("v1.13.4", "Talos (v1.12.9)", "v1.13.4"),
     ],
 )
@@ -254,7 +254,7 @@ def test_init_prints_required_rollout_strategy_changes_only_for_pools_that_need_
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_init_suggests_a_valid_exempt_setting_for_a_pool_with_an_unsupported_strategy(
     init: Run, run: Run, cluster: Installation, folder: Path
 ) -> None:

@@ -81,9 +81,10 @@ def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_pla
     assert max(results(run, "gate-provider"), key=["good", "unknown", "bad"].index) == expected
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "configured",
-    ["talos", pytest.param("kubeadm", marks=pytest.mark.deep), pytest.param("other", marks=pytest.mark.deep)],
+    ["talos", "kubeadm", "other"],
 )
 def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_installed_one(
     run: Run, community: Installation, folder: Path, configured: str
@@ -117,13 +118,14 @@ def test_init_command_configures_only_the_workers_if_the_control_plane_kind_is_u
     assert run("export", "--site", "new.yaml").exit_code == 0
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "command",
     [
         "status",
-        pytest.param("plan", marks=pytest.mark.deep),
-        pytest.param("brake --yes", marks=pytest.mark.deep),
-        pytest.param("rehearse --from-cluster", marks=pytest.mark.deep),
+        "plan",
+        "brake --yes",
+        "rehearse --from-cluster",
     ],
 )
 def test_cli_commands_print_the_kind_of_the_control_plane_if_it_is_unsupported(
@@ -136,6 +138,7 @@ def test_cli_commands_print_the_kind_of_the_control_plane_if_it_is_unsupported(
     assert registry.unsupported_kind_message("RKE2ControlPlane") in " ".join(run(*command.split()).output.split())
 
 
+@pytest.mark.deep
 def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_template_and_topology() -> None:
     cluster = {"spec": {"topology": {"version": "v1.35.0"}}}
     labels = {"topology.cluster.x-k8s.io/owned": "", "topology.cluster.x-k8s.io/deployment-name": "gpu"}
@@ -150,9 +153,8 @@ def test_init_advises_a_cluster_class_user_to_set_the_rollout_strategy_in_the_te
     assert (entry["name"], entry["rollout"]["strategy"]["rollingUpdate"]["maxUnavailable"]) == ("gpu", 1)
 
 
-@pytest.mark.parametrize(
-    ("provider", "code"), [pytest.param("talos-community", 0, marks=pytest.mark.deep), ("kubeadm", 0), ("other", 3)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize(("provider", "code"), [("talos-community", 0), ("kubeadm", 0), ("other", 3)])
 def test_rehearse_command_refuses_only_an_unsupported_control_plane(
     run: Run, folder: Path, provider: str, code: int
 ) -> None:

@@ -64,6 +64,7 @@ def test_install_uses_the_bus_of_argo_events(install: Run, cluster: Installation
     assert sensor["metadata"]["namespace"] == namespace
 
 
+@pytest.mark.deep
 def test_bus_of_an_application_is_only_mentioned(run: Run, cluster: Installation) -> None:
     cluster.the("EventBus", "default")["metadata"]["namespace"] = "shop"
     assert "To use a bus in shop" in run("init").stderr

@@ -48,9 +48,8 @@ def test_install_lists_all_upgrades_in_order_and_changes_nothing(
     assert {request.split()[0] for request in cluster.seen if "/selfsubjectaccessreviews" not in request} == {"GET"}
 
 
-@pytest.mark.parametrize(
-    "version", ["3.7.18", pytest.param("4.1.2", marks=pytest.mark.deep), pytest.param("4.99.0", marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("version", ["3.7.18", "4.1.2", "4.99.0"])
 def test_a_warning_about_argo_does_not_stop_install(install: Run, cluster: Installation, version: str) -> None:
     running(cluster, workflow=version)
     result = install("--no-apply", "--yes")
@@ -58,6 +57,7 @@ def test_a_warning_about_argo_does_not_stop_install(install: Run, cluster: Insta
     assert "[argo-workflows]" in result.stderr
 
 
+@pytest.mark.deep
 def test_init_lists_the_same_upgrades(run: Run, cluster: Installation) -> None:
     running(cluster, **OLD)
     assert_in_order(run("init", *IMAGE).stderr)
@@ -208,10 +208,8 @@ def test_no_connect_succeeds_with_its_safeguards_and_names_the_next_step(run, in
     assert run("doctor").exit_code == Exit.REFUSED
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    "command", ["init", pytest.param("install --no-apply --no-connect --yes", marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("command", ["init", "install --no-apply --no-connect --yes"])
 def test_new_config_has_the_backstop_and_says_that_nobody_is_told(run, cluster, folder, command):
     output = run(*command.split(), "--image", "registry.test/lab/guards:1").stderr
     assert (output.count("the backstop starts a run"), output.count("nobody would be notified")) == (1, 1)

@@ -25,12 +25,13 @@ def test_flag_reaches_runs_drills_and_the_users_own_steps(install, cluster):
     assert Workflow(name="mine", **pod_settings(site)).to_dict()["spec"]["imagePullSecrets"] == SECRETS
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("namespace", "kind", "warns"),
     [
-        pytest.param("argo", "kubernetes.io/dockerconfigjson", False, marks=pytest.mark.deep),
+        ("argo", "kubernetes.io/dockerconfigjson", False),
         ("argo", "Opaque", True),
-        pytest.param("default", "kubernetes.io/dockerconfigjson", True, marks=pytest.mark.deep),
+        ("default", "kubernetes.io/dockerconfigjson", True),
     ],
 )
 def test_unusable_secret_is_reported_before_the_question(install, cluster, namespace, kind, warns):
@@ -39,6 +40,7 @@ def test_unusable_secret_is_reported_before_the_question(install, cluster, names
     assert ("[pull-secrets]" in install(*FLAG, "--no-apply").stderr) is warns
 
 
+@pytest.mark.deep
 def test_flag_must_agree_with_an_existing_config_file(run, install):
     run("init", "--image", "registry.test/lab/guards:1", *FLAG)
     result = install(*FLAG, "--image-pull-secret", "other", "--no-apply", "--yes")

@@ -38,6 +38,7 @@ def test_last_step_of_install_is_the_pending_rollout(install, cluster):
         assert "Only then edit the pools" in install("--no-apply", "--yes").stderr.splitlines()[-1]
 
 
+@pytest.mark.deep
 def test_cluster_at_rest_gets_the_edits_without_a_warning(install, cluster):
     with_default_strategies(cluster)
     output = install("--no-apply", "--yes").stderr

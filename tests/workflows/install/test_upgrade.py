@@ -56,11 +56,13 @@ def test_list_of_resources_that_the_user_has_changed_is_left_alone(run, cluster)
     assert kustomization.read_text() == edited
 
 
+@pytest.mark.deep
 def test_first_export_names_the_health_patch(run, cluster):
     configure()
     assert PATCH_COMMAND in run("export").stderr
 
 
+@pytest.mark.deep
 def test_both_commands_say_that_the_other_stop_rule_is_ignored(run, install):
     configure(stopUntilSubmit=False)
     for output in (run("export").stderr, install("--no-apply", "--yes").stderr):
@@ -98,6 +100,7 @@ def test_nothing_that_starts_a_run_is_applied_before_the_gate(run, install, clus
     assert not [request for request in cluster.seen if request.startswith("POST") and "/workflows" in request]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("kind", "reads_schema"), [("ConfigMap", False), ("Deployment", True)])
 def test_kubectl_reads_the_servers_schema_only_for_a_kind_that_the_user_has_added(monkeypatch, kind, reads_schema):
     kubectl = Mock(return_value=f"kind: RolloutPermit\n---\nkind: {kind}\nspec:\n  kind: Nested\n")

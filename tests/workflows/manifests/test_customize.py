@@ -277,6 +277,7 @@ def test_refusal_names_the_step_and_leaves_an_earlier_export_as_it_is(run: Run) 
             build(SITE)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("change", "named"),
     [
@@ -310,6 +311,7 @@ def test_reference_to_no_suitable_function_is_refused(reference: str) -> None:
     assert "customize" in refusal()
 
 
+@pytest.mark.deep
 def test_file_is_relative_to_the_config_file(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     configure("t.pod_priority_class_name = 'mine'")
     site = Site.load(SITE)
@@ -317,7 +319,8 @@ def test_file_is_relative_to_the_config_file(folder: Path, monkeypatch: pytest.M
     assert workflow_template(site)["spec"]["podPriorityClassName"] == "mine"
 
 
-@pytest.mark.parametrize("customized", [True, pytest.param(False, marks=pytest.mark.deep)])
+@pytest.mark.deep
+@pytest.mark.parametrize("customized", [True, False])
 def test_doctor_expects_the_customized_template(customized: bool, run: Run) -> None:
     configure("t.pod_priority_class_name = 'mine'")
     with closing(Installation(Site.load(SITE if customized else EXAMPLE))) as cluster:

@@ -137,7 +137,7 @@ def test_export_rejects_oversized_object_and_names_it(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_keeps_existing_objects_when_clusters_are_added_and_deletes_those_of_removed_clusters(
     tmp_path: Path,
 ) -> None:

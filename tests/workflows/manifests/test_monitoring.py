@@ -168,18 +168,13 @@ def test_each_prometheus_alert_fires_during_its_problem_and_stays_silent_at_othe
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("alert", "summary"),
     [
         (EXPIRING, "Certificates of default/homelab"),
-        pytest.param(
-            HELD, "A rollout of default/homelab is held and no run is active; its certificates", marks=pytest.mark.deep
-        ),
-        pytest.param(
-            ATTENTION,
-            "A run of default/homelab waits for a failing check or for a person; its certificates",
-            marks=pytest.mark.deep,
-        ),
+        (HELD, "A rollout of default/homelab is held and no run is active; its certificates"),
+        (ATTENTION, "A run of default/homelab waits for a failing check or for a person; its certificates"),
     ],
 )
 def test_alert_gives_the_earliest_expiry(promtool, site, tmp_path, alert, summary):
@@ -202,6 +197,7 @@ def test_alert_gives_the_earliest_expiry(promtool, site, tmp_path, alert, summar
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.deep
 def test_dashboard_queries_are_valid_promql(promtool: str, monitored: Any, tmp_path: Path) -> None:
     dashboard = json.loads(monitored[DASHBOARD][0]["data"]["capi-rollout.json"])
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]

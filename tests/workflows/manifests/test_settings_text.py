@@ -112,13 +112,13 @@ default/c1:
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "clusters",
     [
-        pytest.param([{}], marks=pytest.mark.deep),
+        [{}],
         [POOLS],
-        pytest.param([{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS], marks=pytest.mark.deep),
+        [{"enforce": False}, POOLS, {"soak": "10m"}, {}, POOLS],
     ],
 )
 def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clusters: list[dict[str, Any]]) -> None:
@@ -132,7 +132,7 @@ def test_changing_the_soak_time_changes_one_line_of_each_workflow_template(clust
     ] * 2
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("separate", [False, True])
 def test_workflow_template_spells_out_the_cluster_settings_once_and_reuses_them_through_a_yaml_alias(
     separate: bool,

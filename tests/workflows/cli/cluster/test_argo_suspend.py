@@ -38,6 +38,7 @@ def test_status_explain_and_runs_commands_show_that_workflow_was_suspended_in_ar
         assert "goes next" not in text
 
 
+@pytest.mark.deep
 def test_cli_reports_only_once_that_the_followed_workflow_was_suspended_in_argo(lab: Enforced) -> None:
     suspend(lab)
     told: list[str] = []

@@ -40,6 +40,7 @@ def expire(lab: Enforced, seconds: float) -> None:
     permit_edits.patch(lab.person, permits=[entry | {"expiresAt": f"{until:%FT%TZ}"}])
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("seconds", "expected"), [(-1, "submit"), (60, "gate close")], ids=["expired", "unexpired"])
 def test_permit_of_a_dead_run_is_not_blamed_on_back_off(lab: Enforced, seconds: int, expected: str) -> None:
     lab.commit(FIRST)

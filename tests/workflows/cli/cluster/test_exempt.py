@@ -96,6 +96,7 @@ def test_plan_predicts_the_runs_result_for_a_pool_with_an_unsupported_rollout_st
     assert (len(lab.outdated(FIRST)), len(lab.outdated(SECOND))) == (0, 2)
 
 
+@pytest.mark.deep
 def test_status_does_not_count_outdated_machines_of_an_on_delete_pool_as_updated(lab: Enforced) -> None:
     lab.person.pool(SECOND).strategy = "OnDelete"
     lab.commit(SECOND)
@@ -112,9 +113,8 @@ def test_stop_command_does_not_claim_that_the_gate_blocks_an_exempt_control_plan
     assert "exempt" in text
 
 
-@pytest.mark.parametrize(
-    "key", [{"controlPlane": True}, pytest.param({"machineDeployments": ["homelab-workers"]}, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("key", [{"controlPlane": True}, {"machineDeployments": ["homelab-workers"]}])
 def test_rehearse_command_succeeds_for_an_exempt_pool_with_max_surge_1(
     run: Run, folder: Path, key: dict[str, object]
 ) -> None:
@@ -143,6 +143,7 @@ def problems(run: Run) -> dict[str, tuple[str, str]]:
     return {row["check"]: (row["result"], row["seen"]) for row in rows if row["result"] != "good"}
 
 
+@pytest.mark.deep
 def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exempt_from_the_gate(
     installed: Installation, run: Run
 ) -> None:
@@ -151,6 +152,7 @@ def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exe
     assert list(problems(run)) == ["connection", "undrained", "notify", "backstop"]
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("installed")
 def test_doctor_warns_about_exemption_for_nonexistent_machine_deployment(run: Run, folder: Path) -> None:
     write_site(folder, machineDeployments=["homelab-workers", "homelab-worker"], controlPlane=True)

@@ -140,12 +140,10 @@ HOLDS: dict[str, Callable[[Enforced], None]] = {
     "check": lambda lab: without_a_run(lab, checks=CHECKS),
     "unknown": lambda lab: without_a_run(lab, preconditions="references"),
 }
-MAIN_HOLDS = ("hook", "approval", "unknown")
 
 
-@pytest.mark.parametrize(
-    "rule", [*MAIN_HOLDS, *(pytest.param(each, marks=pytest.mark.deep) for each in HOLDS if each not in MAIN_HOLDS)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("rule", HOLDS)
 def test_without_a_run_every_command_names_what_a_run_would_wait_for(lab: Enforced, rule: str) -> None:
     HOLDS[rule](lab)
     text = lab.cli("explain").stdout
@@ -187,6 +185,7 @@ def test_machine_that_no_run_has_seen_down_is_held_and_an_override_warns_of_that
     assert f"a run would not permit this: {FIRST}-1 is held: {held}" in opened.output
 
 
+@pytest.mark.deep
 def test_explain_does_not_promise_that_a_failing_check_recovers(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervise(lab, 2)
@@ -214,6 +213,7 @@ def test_gate_open_warns_of_every_hold_that_it_overrides(lab: Enforced) -> None:
     assert [r for r in ("hold", "order", "replacement", "soak", "check", "window") if f"[{r}]" not in warnings] == []
 
 
+@pytest.mark.deep
 def test_budget_is_the_installed_one_without_a_config_file_and_whatever_a_finished_run_was_given(lab: Enforced) -> None:
     apply(lab, maxConcurrentUnavailable="2")
     put(lab.person, run("Failed", maxConcurrentUnavailable="3"))
@@ -233,6 +233,7 @@ def test_status_cuts_off_no_command_of_a_failed_run(lab: Enforced, tmp_path: Pat
     assert "next:" not in text
 
 
+@pytest.mark.deep
 def test_status_refers_to_explain_for_the_remedies_of_a_refusal(lab: Enforced) -> None:
     lost_host(lab)
     text = lab.cli("status").stdout
@@ -251,9 +252,8 @@ def test_without_quorum_every_command_warns_of_it_and_offers_only_to_close_the_g
     assert "gate close --cluster homelab" in lab.cli("explain").stdout
 
 
-@pytest.mark.parametrize(
-    ("code", "state"), [("255", "has lost the pod"), pytest.param("1", "is ending", marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize(("code", "state"), [("255", "has lost the pod"), ("1", "is ending")])
 def test_explain_does_not_say_that_a_run_without_its_pod_continues(lab: Enforced, code: str, state: str) -> None:
     lab.commit(FIRST)
     supervise(lab, 30, lambda: True, canary=SOAK)

@@ -136,7 +136,7 @@ def test_status_all_lists_unreadable_cluster_without_affecting_the_others(twins:
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_status_all_reports_cluster_as_unreadable_if_listing_runs_is_forbidden(twins: Twins, run: Run) -> None:
     twins.person.advance(300)
     assert run("status", "--all").stdout.splitlines()[2].split()[:3] == ["default/homelab", "up-to-date", "enforce"]

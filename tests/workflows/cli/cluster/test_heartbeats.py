@@ -73,6 +73,7 @@ def test_without_a_readable_mark_the_workload_cluster_is_not_asked(lab: Enforced
     assert workload.connections == []
 
 
+@pytest.mark.deep
 def test_leases_that_only_the_operator_cannot_reach_are_unknown(lab: Enforced, workload: Source) -> None:
     store(lab, workload)
     workload.script = [failure(503, "")]
@@ -81,6 +82,7 @@ def test_leases_that_only_the_operator_cannot_reach_are_unknown(lab: Enforced, w
     assert "unknown until a run evaluates it" in insight["what"]
 
 
+@pytest.mark.deep
 def test_status_and_explain_report_a_node_without_a_machine_outside_a_rollout(lab: Enforced) -> None:
     long_ago = "2020-01-01T00:00:00Z"
     names = ["came-back", *(machine.name for machine in lab.person.machines())]

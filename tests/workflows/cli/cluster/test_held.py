@@ -48,7 +48,7 @@ def test_status_explain_and_plan_show_the_next_machine_and_the_submit_command_fo
     assert [pool["name"] for pool in plan["pools"]] == [CP, FIRST, SECOND]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_enforce_mode_is_detected_from_the_rollout_permit_if_the_workflow_template_is_unreadable(lab: Enforced) -> None:
     lab.template = status(403, "forbidden")
     lab.commit(FIRST)
@@ -90,7 +90,7 @@ def test_status_reports_the_gate_as_unverified_if_the_user_lacks_the_permission_
     assert lab.cli("gate", "open", "--pool", FIRST, "--reason", "x").exit_code == 77
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_normal_back_off(
     lab: Enforced,
 ) -> None:
@@ -109,7 +109,7 @@ def test_status_warns_if_a_permit_stays_unused_for_longer_than_the_controllers_n
     assert f"kubectl -n $({namespace}) logs deployment/capi-controller-manager --since=20m" in commands_in(text)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_permit_yet(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
@@ -127,7 +127,7 @@ def test_status_reports_no_problem_if_a_controller_in_back_off_has_not_used_its_
     assert insights(lab)["permit"]["commands"] == ["capi-rollout gate close --cluster homelab"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_status_explains_that_a_pool_is_blocked_because_the_active_run_does_not_cover_it(lab: Enforced) -> None:
     lab.commit(FIRST)
     supervised(lab.person, 1, enforce="true")
@@ -161,7 +161,7 @@ def test_failed_machines_get_repair_commands_instead_of_pause_commands(lab: Enfo
     assert f"{off[0]} {DELETE_MACHINE}=true" in lab.cli("explain").stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_explain_suggests_inspecting_the_unavailable_machines_right_after_a_budget_violation(lab: Enforced) -> None:
     lab.commit(FIRST)
     _, *down = lab.outdated(FIRST)
@@ -209,7 +209,7 @@ def test_stop_command_suggests_pausing_cluster_api_only_if_the_admission_gate_is
     assert (PAUSED_ANNOTATION in text) == (not live)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_watch_command_marks_a_pool_as_held_while_the_gate_blocks_its_rollout(lab: Enforced) -> None:
     lab.commit(CP, FIRST)
     supervised(lab.person, 1, enforce="true")

@@ -67,9 +67,8 @@ def test_refused_talos_configuration_is_cited_instead_of_advising_a_new_run(typo
     assert "[talos-config]" in typo.cli("gate", "open", "--pool", "homelab-cp", "--reason", "x", "--dry-run").stderr
 
 
-@pytest.mark.parametrize(
-    "fix", ["commit", pytest.param("waiver", marks=pytest.mark.deep), pytest.param("disabled", marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("fix", ["commit", "waiver", "disabled"])
 def test_refusal_is_no_longer_cited_once_it_was_corrected_waived_or_disabled(typo: Enforced, fix: str) -> None:
     if fix == "commit":
         typo.person.change_pool_spec("homelab-cp", config="3")
@@ -81,6 +80,7 @@ def test_refusal_is_no_longer_cited_once_it_was_corrected_waived_or_disabled(typ
     assert "capi-rollout submit --cluster homelab --watch" in text
 
 
+@pytest.mark.deep
 def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_repeat_it(
     lab: Enforced, tmp_path: Path
 ) -> None:
@@ -98,6 +98,7 @@ def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_r
     assert " submit --" in text
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("code", "message", "command"),
     [
@@ -106,29 +107,12 @@ def test_refusal_that_the_cli_can_evaluate_is_cited_only_while_preflight_would_r
             "the hook drain failed, so storage-1 gets no permit; check: argo logs [hook]",
             "argo logs -n argo",
         ),
-        pytest.param(
-            Exit.FORBIDDEN,
-            "not permitted: list machines in namespace default",
-            "capi-rollout doctor",
-            marks=pytest.mark.deep,
-        ),
-        pytest.param(
-            Exit.CONTRACT,
-            "incompatible: the image is older than the template",
-            "capi-rollout doctor",
-            marks=pytest.mark.deep,
-        ),
-        pytest.param(
-            Exit.UNREACHABLE, "the API server was unreachable for 10m", "argo logs -n argo", marks=pytest.mark.deep
-        ),
+        (Exit.FORBIDDEN, "not permitted: list machines in namespace default", "capi-rollout doctor"),
+        (Exit.CONTRACT, "incompatible: the image is older than the template", "capi-rollout doctor"),
+        (Exit.UNREACHABLE, "the API server was unreachable for 10m", "argo logs -n argo"),
         (Exit.BUG, "Traceback; next: kubectl delete namespace storage", "argo logs -n argo"),
-        pytest.param(
-            Exit.TIMED_OUT,
-            "workers: no progress for 1h, waiting for stability",
-            "capi-rollout submit",
-            marks=pytest.mark.deep,
-        ),
-        pytest.param(Exit.INTERRUPTED, "stopped by a signal", "capi-rollout submit", marks=pytest.mark.deep),
+        (Exit.TIMED_OUT, "workers: no progress for 1h, waiting for stability", "capi-rollout submit"),
+        (Exit.INTERRUPTED, "stopped by a signal", "capi-rollout submit"),
     ],
 )
 def test_every_kind_of_failure_is_cited_until_a_spec_changes(

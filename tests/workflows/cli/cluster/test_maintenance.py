@@ -43,6 +43,7 @@ def test_override_warns_of_the_mark(lab):
     assert "[maintenance]" in lab.cli("gate", "open", "--machine", name, "--reason", "x", "--dry-run").output
 
 
+@pytest.mark.deep
 def test_marked_machine_is_neither_stalled_nor_being_replaced(lab):
     lab.commit(FIRST)
     switch_off(lab, FIRST, SKIP_REMEDIATION)

@@ -43,6 +43,7 @@ def test_three_workers_down_are_one_cause_and_no_reason_to_revert(
     assert "last copy" in text
 
 
+@pytest.mark.deep
 def test_a_cause_that_holds_several_pools_is_named_once(lab: Enforced) -> None:
     apply(lab)
     lab.commit(CP, FIRST, SECOND)
@@ -53,6 +54,7 @@ def test_a_cause_that_holds_several_pools_is_named_once(lab: Enforced) -> None:
     assert finding["impact"] == f"That also holds {SECOND}."
 
 
+@pytest.mark.deep
 def test_a_pause_that_refuses_a_run_is_not_repeated_for_the_pools_that_it_holds(lab: Enforced) -> None:
     apply(lab)
     lab.commit(FIRST, SECOND)

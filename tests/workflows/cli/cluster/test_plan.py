@@ -59,6 +59,7 @@ def test_plan_from_git_lists_changes_without_contacting_cluster(on: Type, cluste
     assert cluster.seen == []
 
 
+@pytest.mark.deep
 def test_plan_from_git_lists_machine_names_when_a_kubeconfig_context_is_given(on: Type, edited: Path) -> None:
     result = on("--git", "HEAD", "--context", "mgmt", "-o", "name")
     assert (result.exit_code, result.stdout.split()) == (0, [f"homelab-workers-{n}" for n in (1, 2, 3)]), result.stderr
@@ -73,6 +74,7 @@ def test_plan_predicts_that_the_run_will_refuse_a_commit_that_sets_max_surge_to_
     assert "anyway" not in result.stdout
 
 
+@pytest.mark.deep
 def test_plan_warns_about_changed_pool_missing_from_live_cluster(on: Type, edited: Path) -> None:
     text = (edited / "lab/all.yaml").read_text()
     before, name, after = text.partition("name: homelab-storage\n")
@@ -91,6 +93,7 @@ def test_markdown_plan_lists_pools_and_findings_for_pull_request(on: Type, edite
     assert "- ✖ lab/all.yaml:" in result.stdout
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("commits", "code", "said"),
     [
@@ -108,6 +111,7 @@ def test_plan_command_exits_2_if_the_git_range_names_an_unknown_commit(
     assert code or "HEAD..: no machine is replaced" in result.stdout
 
 
+@pytest.mark.deep
 def test_plan_from_git_exits_2_with_a_hint_if_the_repository_has_no_machine_pools(on: Type, folder: Path) -> None:
     committed(folder)
     result = on("--git", "HEAD")

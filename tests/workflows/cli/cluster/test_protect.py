@@ -76,7 +76,7 @@ def cluster(folder: Path, request: pytest.FixtureRequest) -> Iterator[Installati
     installed.close()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("cluster", [False], indirect=True)
 def test_doctor_needs_the_core_controllers_user_for_health_checks_even_without_protect(
     doctor: Run, cluster: Installation
@@ -150,7 +150,7 @@ def test_doctor_names_the_policies_that_remain_after_protect_is_turned_off(docto
     assert sorted(parts) == ["cluster", "crds", "infrastructure", "scale"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_doctor_reports_leftover_protect_policy_binding_of_a_cluster_in_watch_mode(doctor: Run, folder: Path) -> None:
     site(folder, enforce=False)
     assert any("capi-rollout-protect.default.homelab" in row for row in problems(doctor, "gate-leftovers")[1])

@@ -48,6 +48,7 @@ def fail_after_the_first_machine(lab: Enforced, minutes: float = 30) -> None:
     supervise(lab, minutes, lambda: lab.person.find("Machine", f"{FIRST}-1") is not None)
 
 
+@pytest.mark.deep
 def test_status_and_explain_show_check_results_from_the_active_run(lab: Enforced) -> None:
     fail_after_the_first_machine(lab)
     assert replacements(lab) == [(f"{FIRST}-1", "check storage (failing)")]
@@ -102,6 +103,7 @@ def test_rollout_is_not_reported_as_complete_until_its_last_replacement_has_fini
     assert states(run("status", "--all", "-o", "json").stdout) == [("homelab", "degraded")]
 
 
+@pytest.mark.deep
 def test_status_stops_listing_a_finished_replacement_even_if_its_workflow_was_deleted(
     lab: Enforced,
 ) -> None:
@@ -157,6 +159,7 @@ def test_status_shows_no_time_estimate_once_a_health_check_has_been_failing_for_
     assert (lab.document("status")["left"] is not None) is estimated
 
 
+@pytest.mark.deep
 def test_run_suspended_for_a_failing_check_is_not_shown_as_waiting_for_a_window(lab: Enforced) -> None:
     fail_after_the_last_machine(lab, 240, slot=True)
     lab.person.advance(60)

@@ -57,7 +57,7 @@ def test_status_json_matches_its_schema(on: Type) -> None:
     assert [insight["level"] for insight in found["insights"]] == ["warning", "info"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_estimates_duration_from_the_previous_rollout(on: Type, cluster: Cluster) -> None:
     usual = ReplacementDurations(timedelta(minutes=9), timedelta(minutes=6), 3)
     paces = {
@@ -108,7 +108,7 @@ def test_runs_are_listed_with_who_started_them_and_how_they_ended(on: Type, clus
     assert [found["exit"] for found in json.loads(on("runs", "-o", "json").stdout)] == [0]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type, cluster: Cluster) -> None:
     done = run("Succeeded", node("report", "Succeeded", replaced="6"))
     done["metadata"]["labels"]["workflows.argoproj.io/creator-preferred-username"] = "ada"
@@ -118,7 +118,7 @@ def test_runs_shows_submitter_and_time_per_machine_excluding_queue_time(on: Type
     assert on("runs").stdout.splitlines()[1].split()[2:8] == ["03:00", "0", "48m", "6", "8m", "ada"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_runs_lists_last_run_from_the_lease_after_its_workflow_is_deleted(on: Type, cluster: Cluster) -> None:
     keep(cluster, LeaseState(last_run=LastRun("uid", "capi-old", {}, 4, "no progress", cluster.person.now())))
     assert re.search("capi-old .* exit code 4: no progress", on("runs").stdout)
@@ -203,7 +203,7 @@ def test_wide_status_lists_every_machine_with_its_version(on: Type, cluster: Clu
         assert re.search(rf"^{machine['name']} .* {machine['version']}  {machine['pool']}", wide, re.MULTILINE)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("command", ["status", "explain"])
 def test_suggested_commands_start_with_capi_rollout_if_the_cli_was_run_under_that_name(
     on: Type, cluster: Cluster, command: str, monkeypatch: pytest.MonkeyPatch

@@ -89,6 +89,7 @@ def test_plan_and_doctor_warn_of_in_place_updates_beside_storage(
     assert ("does not drain" in " ".join(run("doctor").stdout.split())) is warns
 
 
+@pytest.mark.deep
 def test_plan_reports_feature_gates_that_it_may_not_read_as_unknown(run: Run, installed: Installation) -> None:
     installed.replies["/apis/apps/v1/deployments"] = status(403, "forbidden")
     insights = json.loads(run("plan", "-o", "json").stdout)["insights"]

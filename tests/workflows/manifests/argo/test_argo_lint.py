@@ -43,12 +43,13 @@ def test_argo_lint_finds_no_errors_in_the_exported_workflows(
     assert "no linting errors found" in done.stdout, done.stdout + done.stderr
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("right", "wrong"),
     [
         ("template: workers", "template: wrokers"),
-        pytest.param("synchronization:", "synchronisation:", marks=pytest.mark.deep),
-        pytest.param("concurrencyPolicy:", "concurrency:", marks=pytest.mark.deep),
+        ("synchronization:", "synchronisation:"),
+        ("concurrencyPolicy:", "concurrency:"),
     ],
 )
 def test_argo_lint_fails_on_a_typo_in_exported_workflows(right: str, wrong: str, rich_files: Any, lint: Lint) -> None:

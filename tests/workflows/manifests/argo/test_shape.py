@@ -113,13 +113,10 @@ def test_watch_mode_steps_are_named_after_their_argo_templates_and_take_no_argum
     assert all(step["template"] == step["name"] and "arguments" not in step for step in steps(built))
 
 
-MAIN_CONFIGS = ("watch", "everything")
-
-
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "configured",
-    [*MAIN_CONFIGS, *(pytest.param(name, marks=pytest.mark.deep) for name in CONFIGS if name not in MAIN_CONFIGS)],
+    CONFIGS,
     indirect=True,
 )
 def test_argo_lint_accepts_template_with_and_without_inserted_user_steps(

@@ -72,7 +72,7 @@ def test_template_of_the_defaults_has_at_most_600_lines(template: dict[str, Any]
     assert format_workflow_template(template).count("\n") <= 600
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_only_two_expressions_have_more_than_200_characters(everything: Any) -> None:
     """Both are written on several lines: the output of a batch, and the entrypoint's list of conditions."""
     too_long = {
@@ -85,7 +85,7 @@ def test_only_two_expressions_have_more_than_200_characters(everything: Any) -> 
     assert len(part(everything, "rounds")["outputs"]["parameters"][0]["valueFrom"]["expression"]) <= 230
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
     found = built(tmp_path, {phase.value: [NOTIFY] for phase in Phase}, tryHooks=True, windows=["sat 22:00 6h"])
     expected = """
@@ -98,13 +98,13 @@ def test_templates_are_in_the_order_of_a_run(tmp_path: Path) -> None:
     assert (order[0], order[-1]) == ("rollout", "report")
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_each_template_has_a_comment_of_its_own(everything: Any) -> None:
     commented = dict(re.findall(r"^  # (.+)\n  - name: (.+)$", format_workflow_template(everything), re.MULTILINE))
     assert list(commented.values()) == names(everything["spec"]["templates"])
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_legend_explains_an_oddity_only_if_the_template_has_it(everything: Any, tmp_path: Path) -> None:
     oddities = ("e30=", "parameter-is-required", "`nothing`", "machineconfig patch")
     full, small = ("\n".join(header_comment_lines(each)) for each in (everything, built(tmp_path)))
@@ -119,20 +119,20 @@ def test_legend_does_not_explain_the_text_of_a_hook(tmp_path: Path) -> None:
     assert header_comment_lines(manifest) == expected
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_steps_and_the_code_of_a_hook_can_be_read_in_place(everything: Any) -> None:
     text = format_workflow_template(everything)
     assert '\n            return f"Grüße an {machine}"\n' in text
     assert not re.search(r"(steps|arguments|when|continueOn): \*", text)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "further",
     [
-        pytest.param(NOTIFY | {"name": "other", "with": {"a": "b"}}, marks=pytest.mark.deep),
-        pytest.param(DRAIN, marks=pytest.mark.deep),
-        pytest.param({"name": "other", "python": "mine.py:box"}, marks=pytest.mark.deep),
+        NOTIFY | {"name": "other", "with": {"a": "b"}},
+        DRAIN,
+        {"name": "other", "python": "mine.py:box"},
         OTHER,
     ],
     ids=["container", "templateRef", "Container", "script"],
@@ -148,14 +148,14 @@ def test_further_hook_adds_at_most_80_lines_with_its_trial(further: Any, tmp_pat
     "change",
     [
         {"image": {"name": "registry.example.org/capi-rollout/guards", "tag": "0.3.1"}},
-        pytest.param({"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}}, marks=pytest.mark.deep),
-        pytest.param({"windows": ["sun 22:00 6h"]}, marks=pytest.mark.deep),
-        pytest.param({"parameters": {"workersTimeout": "90m"}}, marks=pytest.mark.deep),
-        pytest.param({"preconditions": {"talosctl": {"tag": "v1.13.10"}}}, marks=pytest.mark.deep),
+        {"podTemplate": {"resources": {"limits": {"memory": "1Gi"}}}},
+        {"windows": ["sun 22:00 6h"]},
+        {"parameters": {"workersTimeout": "90m"}},
+        {"preconditions": {"talosctl": {"tag": "v1.13.10"}}},
     ],
     ids=lambda change: next(iter(change)),
 )
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_changing_one_value_changes_one_line(change: Any, everything: Any, tmp_path: Path) -> None:
     changed = difflib.unified_diff(
         format_workflow_template(everything).splitlines(), lines(tmp_path, HOOKS, **EVERYTHING | change), n=0
@@ -163,7 +163,7 @@ def test_changing_one_value_changes_one_line(change: Any, everything: Any, tmp_p
     assert [line[0] for line in changed if re.match("[-+] ", line)] == ["-", "+"]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_functions_that_the_source_of_the_template_names_exist() -> None:
     named = re.findall(r"# .*: (guards\.[\w.]+)$", Path(template.__file__).read_text(), re.MULTILINE)
     assert {"guards.steps.run_preflight", "guards.steps.run_report"} <= set(named)

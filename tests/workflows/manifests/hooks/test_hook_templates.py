@@ -274,7 +274,7 @@ def test_workflow_defaults_use_the_hook_service_account_and_the_longest_template
     }
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_argo_lint_accepts_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
     code = """
         @script()

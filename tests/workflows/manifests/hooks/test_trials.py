@@ -120,7 +120,7 @@ def test_trial_finds_imports_without_running_them(body: str, missing: str, tmp_p
     assert (done.returncode, done.stderr.strip().partition("module ")[2]) == (bool(missing), missing)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_argo_lint_accepts_the_trials_of_every_kind_of_hook(tool: Callable[[str], str], tmp_path: Path) -> None:
     called = [MINE | {"drill": True}, NOTIFY | {"drill": True}]
     given = {"beforeMachine": called, "afterMachine": called, "afterRollout": EVERY[2:]}
