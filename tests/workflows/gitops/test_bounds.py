@@ -191,7 +191,7 @@ def test_verify_exits_with_code_2_if_patches_nest_an_object_too_deeply(
     assert "in each other" in said_
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_a_million_times(tmp_path: Path) -> None:
     """Each of 20 levels of kustomizations includes the next in two ways, giving 2**20 paths to the last base."""
     tree = {
@@ -203,7 +203,7 @@ def test_verify_gives_at_most_40_duplicate_findings_for_a_base_that_is_included_
     assert 0 < len(found) <= 40, "each kustomization says it once"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_reports_duplicates_instead_of_looping_if_flux_kustomizations_apply_each_other(tmp_path: Path) -> None:
     """Each of 30 Kustomizations applies the folder that contains them all."""
     tree = {f"a/{i}.yaml": flux(f"a{i}", "./a") for i in range(30)} | {"a/lab.yaml": CLUSTER}

@@ -80,7 +80,7 @@ END
 """A fake helm that renders its arguments into an object."""
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_renders_a_helm_chart_only_once_if_there_are_no_uncommitted_changes(
     tmp_path: Path,
 ) -> None:

@@ -58,7 +58,6 @@ DIAGONAL = [
     ("monorepo", "waves.same"),
 ]
 """The pairs in which every rule and every layout occurs."""
-ONE_FOR_EACH_TOOL = ["applicationset", "flux"]
 
 
 def found(folder: Path, monkeypatch: pytest.MonkeyPatch, where: str = ".") -> tuple[VerifyFinding, ...]:
@@ -75,14 +74,8 @@ def test_valid_example_repository_gives_only_its_expected_findings(
     assert {(each.rule, each.place.path, each.place.line) for each in findings} == LAYOUTS[name].known
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    "name",
-    [
-        *ONE_FOR_EACH_TOOL,
-        *(pytest.param(name, marks=pytest.mark.deep) for name in LAYOUTS if name not in ONE_FOR_EACH_TOOL),
-    ],
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("name", LAYOUTS)
 def test_unchanged_manifests_give_no_immutable_field_or_parallel_rollout_findings(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

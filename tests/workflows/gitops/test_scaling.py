@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.meta.bench.manifests import LAYOUTS, Files, one_folder
+from tests.meta.bench.manifests import LAYOUTS, Files
 from tests.support.verify.trees import report, written
 
 STEP = 24
@@ -33,11 +33,8 @@ def lines_executed(folder: Path) -> int:
     return count
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    "layout",
-    [one_folder, *(pytest.param(layout, marks=pytest.mark.deep) for layout in LAYOUTS if layout is not one_folder)],
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("layout", LAYOUTS)
 def test_number_of_python_lines_that_verify_executes_grows_linearly_with_repository_size(
     layout: Callable[[int], Files], tmp_path: Path
 ) -> None:

@@ -34,7 +34,7 @@ def inserted_steps(site: Site) -> str:
     return yaml.safe_dump(inserting.build(site))
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_example_with_custom_hera_steps_adds_them_as_hooks_to_the_generated_workflow_template(
     own_steps: str, template: dict[str, Any]
 ) -> None:

@@ -55,10 +55,8 @@ def test_public_hera_objects_have_the_same_content_as_the_exported_manifests(exp
     assert set(expected[3]["spec"]) == {"workflowTemplateRef", "arguments"}
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    "inner", [hera.Steps, pytest.param(None, marks=pytest.mark.deep), pytest.param(hera.DAG, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("inner", [hera.Steps, None, hera.DAG])
 def test_library_can_be_used_inside_callers_hera_context_without_side_effects(
     inner: Any, expected: list[Any], tmp_path: Path
 ) -> None:
@@ -110,7 +108,7 @@ def test_library_builds_identical_hera_objects_in_concurrent_threads(expected: l
         assert list(pool.map(lambda _: contents(), range(3))) == [expected] * 3
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_caller_can_add_a_container_to_the_hera_workflow_template_that_the_library_returns(expected: list[Any]) -> None:
     global_config.host = "https://argo.example"
     with workflows.hera_workflow_template(SITE) as template:

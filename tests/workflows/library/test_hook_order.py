@@ -72,6 +72,7 @@ def recovering(config, name):
     return simulate(config, hooks={name: recovered, "afterMachine/storage-rook": storage_step}, **TWO)
 
 
+@pytest.mark.deep
 def test_hook_that_blocks_the_storage_step_is_told_the_key(site):
     run = recovering(site(hooks={"afterMachine": [hook("healthy")]}, storage=ROOK), "healthy")
     assert (run.outcome, run.replaced) == ("failed", ("web-1",))

@@ -44,7 +44,7 @@ def test_no_submodule_of_workflows_has_the_same_name_as_a_public_function_or_cla
     assert [name for name in workflows.__all__ if (ROOT / f"workflows/{name}.py").exists()] == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_type_checkers_resolve_each_public_name_to_the_object_that_is_imported_lazily_at_runtime() -> None:
     """A type checker must resolve each public name to the same object as the lazy import."""
     tree = ast.parse((ROOT / "workflows/__init__.py").read_text())
@@ -99,7 +99,7 @@ def test_submit_and_wait_functions_raise_a_usage_error_for_arguments_of_the_wron
         assert caught.value.exit_code == 2
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_config_file_path_is_accepted_in_place_of_a_site_object(site: Site) -> None:
     path = str(ROOT / "tests/support/defaults/rollout.yaml")
     assert workflows.workflow_template(path) == workflows.workflow_template(site)

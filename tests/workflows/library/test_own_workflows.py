@@ -322,7 +322,7 @@ def manual(repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     return tmp_path / "manual.py"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(FakeApi()) as api:
         api.course = [DONE]
@@ -362,7 +362,7 @@ WITH_AND_WITHOUT_SAFEGUARDS = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @WITH_AND_WITHOUT_SAFEGUARDS
 def test_step_that_the_manual_adds_is_exported_between_the_two_scopes(with_added_step: Path) -> None:
     exported = yaml.safe_load(with_added_step.read_text())
@@ -393,11 +393,9 @@ def test_mypy_accepts_the_manual_and_finds_every_planted_mistake(manual: Path, r
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.usefixtures("manual")
-@pytest.mark.parametrize(
-    "build", [in_steps, in_a_dag, pytest.param("examples/staged_upgrade.py", marks=pytest.mark.deep)]
-)
+@pytest.mark.parametrize("build", [in_steps, in_a_dag, "examples/staged_upgrade.py"])
 def test_argo_lint_accepts_workflows_with_rollout_steps(build: Any, repository: Path, tool: Any) -> None:
     built = build() if callable(build) else runpy.run_path(str(repository / build))["template"]
     Path("own.yaml").write_text(built.to_yaml())

@@ -78,7 +78,7 @@ def test_cli_export_keeps_a_programs_use_of_a_hook_that_the_file_has_for_another
     assert files() == before
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("by", ["the program", "the file"])
 def test_cli_export_works_again_once_the_hook_is_removed_or_moved(by: str, run: Run) -> None:
     export(SITE.with_hooks(before_machine=[Hook(**NOTIFY)]), ".")
@@ -140,7 +140,6 @@ CALLS: dict[str, Callable[[Any], object]] = {
     "within_budget scope": lambda wrong: guards.within_budget(RECORDED.cluster(), scope=wrong),
     "wait_until_settled timeout": lambda wrong: guards.wait_until_settled(RECORDED.cluster(), timeout=wrong),
 }
-MAIN_CALLS = ("Site.load", "rollout value", "submit site", "submit cluster", "preflight value")
 
 
 @pytest.fixture(scope="module")
@@ -157,11 +156,9 @@ def own_server(folder: Path) -> Iterator[None]:
         assert api.posts() == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.usefixtures("own_server")
-@pytest.mark.parametrize(
-    "call", [*MAIN_CALLS, *(pytest.param(call, marks=pytest.mark.deep) for call in CALLS if call not in MAIN_CALLS)]
-)
+@pytest.mark.parametrize("call", CALLS)
 def test_error_is_short_whatever_wrong_object_is_passed(call: str, large_objects: dict[str, Any]) -> None:
     too_long = {}
     for kind, wrong in large_objects.items():
@@ -188,11 +185,11 @@ def test_hera_workflow_is_the_same_for_every_user(monkeypatch: pytest.MonkeyPatc
     assert built[0] == built[1]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("hook", [announce, Hook(name="other", python=announce)], ids=["function", "Hook"])
 @pytest.mark.parametrize(
     "site",
-    [EXAMPLE, pytest.param(SITE.with_hooks(before_machine=[announce]), marks=pytest.mark.deep)],
+    [EXAMPLE, SITE.with_hooks(before_machine=[announce])],
     ids=["absent", "configured"],
 )
 def test_run_hook_takes_the_function_itself(site: Any, hook: Any) -> None:

@@ -30,6 +30,7 @@ def test_example_of_the_manual_passes(tmp_path: Path, monkeypatch: pytest.Monkey
     test()
 
 
+@pytest.mark.deep
 def test_hook_gets_only_the_values_of_its_phase(tmp_path: Path) -> None:
     path = written(tmp_path, {"afterRollout": [MINE | {"with": {"url": "a"}}]}, ECHO)
     done = run_hook(path, "afterRollout", "mine", {"outcome": "failed", "url": "b"})
@@ -48,9 +49,8 @@ def test_hook_that_opts_in_to_drills_gets_dry_run(given: dict[str, str], tmp_pat
     assert (done.exit_code, done.result) == (0, given.get("dry_run", ""))
 
 
-@pytest.mark.parametrize(
-    "module", [pytest.param("rich", marks=pytest.mark.deep), pytest.param("mine", marks=pytest.mark.deep), "workflows"]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("module", ["rich", "mine", "workflows"])
 def test_hook_cannot_import_what_its_pod_would_lack(module: str, tmp_path: Path) -> None:
     code = "@script()\ndef hook(node):\n    import kubernetes, requests\n    __import__(node)"
     done = run_hook(written(tmp_path, {BEFORE: [MINE]}, code), BEFORE, "mine", {"node": module})

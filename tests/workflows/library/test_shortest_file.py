@@ -67,12 +67,13 @@ def test_power_loss_gives_no_warning_about_preconditions_which_a_test_cannot_cha
     assert (run.outcome, run.pools) == ("failed", ("control-plane",) * 3)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("keys", "expected"),
     [
         ("", (True, True)),
-        pytest.param("preconditions: {workloads: false, nodeTest: false}", (True, False), marks=pytest.mark.deep),
-        pytest.param("enforce: false", (False, False), marks=pytest.mark.deep),
+        ("preconditions: {workloads: false, nodeTest: false}", (True, False)),
+        ("enforce: false", (False, False)),
     ],
 )
 def test_rehearsal_and_its_snapshot_lack_only_what_the_file_turns_off(

@@ -79,6 +79,7 @@ def test_hooks_per_machine_override_a_larger_budget(site, hooks, down):
     assert simulate(site(hooks=hooks), "lab", budget, pools={"a": 1, "b": 1}).most_down == down
 
 
+@pytest.mark.deep
 def test_function_that_was_never_called_is_listed(site):
     with pytest.warns(UserWarning, match="hook a was never called"):
         run = simulate(site(hooks={"afterMachine": [hook("a")]}), hooks={"a": fails}, changed=[])
@@ -101,37 +102,32 @@ def listed(run, word):
     return [entry for entry in run.not_simulated if word in entry]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("victims", "is_lost"),
-    [pytest.param(["lab-cp-3"], False, marks=pytest.mark.deep), (["lab-cp-2", "lab-cp-3"], True)],
+    [(["lab-cp-3"], False), (["lab-cp-2", "lab-cp-3"], True)],
 )
 def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site, victims, is_lost):
     run = simulate(site(), faults=[Fault.power_off(name, at="1m") for name in victims], **ONE)
     assert bool(listed(run, "etcd lost its quorum")) is is_lost
 
 
+@pytest.mark.deep
 @pytest.mark.filterwarnings("error::UserWarning")
 @pytest.mark.parametrize(
     ("config", "arguments", "reason"),
     [
         ({}, {}, None),
-        pytest.param({"enforce": False}, {}, None, marks=pytest.mark.deep),
+        ({"enforce": False}, {}, None),
         ({}, {"changed": ["web"]}, "only workers"),
-        pytest.param({"backstop": "continue"}, {"changed": ["web"]}, "only workers", marks=pytest.mark.deep),
-        pytest.param(
-            {"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None, marks=pytest.mark.deep
-        ),
-        pytest.param({"backstop": "all"}, {"changed": []}, "no machine", marks=pytest.mark.deep),
-        pytest.param({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false", marks=pytest.mark.deep),
-        pytest.param({"events": {"enabled": False}}, {}, "events are off", marks=pytest.mark.deep),
-        pytest.param({"events": {"enabled": False}, "backstop": True}, {}, None, marks=pytest.mark.deep),
-        pytest.param({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters", marks=pytest.mark.deep),
-        pytest.param(
-            {},
-            {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}},
-            "other parameters",
-            marks=pytest.mark.deep,
-        ),
+        ({"backstop": "continue"}, {"changed": ["web"]}, "only workers"),
+        ({"backstop": "all"}, {"changed": None, "parameters": {"scope": "workers"}}, None),
+        ({"backstop": "all"}, {"changed": []}, "no machine"),
+        ({"backstop": "all", "cluster": {"trigger": False}}, {}, "trigger: false"),
+        ({"events": {"enabled": False}}, {}, "events are off"),
+        ({"events": {"enabled": False}, "backstop": True}, {}, None),
+        ({}, {"parameters": {"stuckAfter": "20m"}}, "other parameters"),
+        ({}, {"changed": ["control-plane", "web"], "parameters": {"scope": "control-plane"}}, "other parameters"),
     ],
 )
 def test_run_that_nothing_would_start_is_listed(site, config, arguments, reason):
@@ -146,23 +142,23 @@ def test_approval_is_listed_if_the_simulation_gives_it(site, approve_after):
     assert bool(listed(run, "approve")) == run.succeeded == bool(approve_after)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("config", "expected"),
     [
-        pytest.param({}, ["BMC"], marks=pytest.mark.deep),
-        pytest.param(
+        ({}, ["BMC"]),
+        (
             {
                 "cluster": {
                     "infrastructure": METAL | {"machines": "Metal3Machine", "templates": "Metal3MachineTemplate"}
                 }
             },
             [],
-            marks=pytest.mark.deep,
         ),
-        pytest.param({"hosts": {"rebootFreed": True}}, ["Talos credential"], marks=pytest.mark.deep),
+        ({"hosts": {"rebootFreed": True}}, ["Talos credential"]),
         ({"remediation": {"enabled": True}}, ["BMC", "Talos credential"]),
-        pytest.param({"preconditions": only(workloads=True)}, ["connect", "BMC"], marks=pytest.mark.deep),
-        pytest.param({"checks": CHECKS}, ["connect", "BMC"], marks=pytest.mark.deep),
+        ({"preconditions": only(workloads=True)}, ["connect", "BMC"]),
+        ({"checks": CHECKS}, ["connect", "BMC"]),
     ],
 )
 def test_preparations_that_need_a_person_are_listed(site, config, expected):
@@ -170,6 +166,7 @@ def test_preparations_that_need_a_person_are_listed(site, config, expected):
     assert [word for word in ("connect", "BMC", "Talos credential") if listed(run, word)] == expected
 
 
+@pytest.mark.deep
 def test_pool_can_be_added_to_those_of_the_config(site):
     config = site({"workers": [{"name": "db", "soak": "30m"}]})
     assert simulate(config, pools={"db": 1, "web": 1}, changed=["web"]).replaced == ("web-1",)
@@ -193,6 +190,7 @@ def test_window_soak_and_approval_apply(site):
     assert guards.preflight(run.moments[-1].cluster).decision == "converged"
 
 
+@pytest.mark.deep
 def test_run_without_an_approval_is_held_the_same_way_each_time(site):
     config = site(approval={"afterFirstMachine": True})
     run = simulate(config, approve_after=None, **TWO)
@@ -201,6 +199,7 @@ def test_run_without_an_approval_is_held_the_same_way_each_time(site):
     assert run == simulate(config, approve_after=None, **TWO)
 
 
+@pytest.mark.deep
 def test_check_that_fails_for_longer_than_every_timeout_is_no_endless_hold(site):
     timeouts = {"workersTimeout": "20m", "controlPlaneTimeout": "20m"}
     faults = [Fault.failing_check("shop", lasting="1h"), Fault.never_boots("lab-cp-1")]
@@ -211,6 +210,7 @@ def test_check_that_fails_for_longer_than_every_timeout_is_no_endless_hold(site)
     assert "fault never_boots lab-cp-1" in run.not_simulated
 
 
+@pytest.mark.deep
 def test_host_that_is_switched_off_stops_the_rollout(site):
     run = simulate(site(), faults=[Fault.power_off("web-2", after="web-1", at="2m")], **TWO)
     assert not run
@@ -262,24 +262,15 @@ def test_remediation_only_reboots_unless_the_file_asks_for_more(site):
     assert simulate(site(remediation=enabled, parameters={"remediate": "reboot-delete"}), faults=faults, **ONE)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("keys", "arguments", "warning"),
     [
         ({"image": {"name": "registry.example.org/guards", "tag": "1"}}, {}, "export warns: .*placeholder"),
-        pytest.param(
-            {"enforce": False, "cluster": {"workerOrder": ["web"]}},
-            {},
-            "export warns: workerOrder",
-            marks=pytest.mark.deep,
-        ),
-        pytest.param({"argo": {"deadline": "25m"}}, {}, "a real run may not finish", marks=pytest.mark.deep),
-        pytest.param({}, {"parameters": {"remediate": "reboot"}}, "no effect", marks=pytest.mark.deep),
-        pytest.param(
-            {"checks": CHECKS} | WINDOW,
-            {"faults": [Fault.power_off("web-1", at="1h")]},
-            "may forbid.*check shop",
-            marks=pytest.mark.deep,
-        ),
+        ({"enforce": False, "cluster": {"workerOrder": ["web"]}}, {}, "export warns: workerOrder"),
+        ({"argo": {"deadline": "25m"}}, {}, "a real run may not finish"),
+        ({}, {"parameters": {"remediate": "reboot"}}, "no effect"),
+        ({"checks": CHECKS} | WINDOW, {"faults": [Fault.power_off("web-1", at="1h")]}, "may forbid.*check shop"),
         ({}, {"changed": [], "faults": [Fault.power_off("web-1")]}, "noticed that web-1 is off"),
     ],
 )
@@ -338,21 +329,14 @@ LARGE_CONTROL_PLANE = {"controlPlane": {"name": "cp", "replicas": 5}}
 ROOK = {"storage": [{"kind": "rook", "disks": "wiped"}], "argo": {"deadline": "100h"}}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("cluster", "keys", "pool", "warning"),
     [
         (LARGE_POOL, SHORT_DEADLINE, "web", "about 20h .* set argo.deadline to 30h"),
-        pytest.param(
-            LARGE_POOL, SHORT_DEADLINE | {"enforce": False}, "web", "about 20h .* unsupervised", marks=pytest.mark.deep
-        ),
-        pytest.param(LARGE_CONTROL_PLANE, SHORT_DEADLINE, "cp", "about 2h30m", marks=pytest.mark.deep),
-        pytest.param(
-            {"workers": [{"name": "web", "replicas": 150}]},
-            ROOK,
-            "web",
-            "has room .* of the 150 machines",
-            marks=pytest.mark.deep,
-        ),
+        (LARGE_POOL, SHORT_DEADLINE | {"enforce": False}, "web", "about 20h .* unsupervised"),
+        (LARGE_CONTROL_PLANE, SHORT_DEADLINE, "cp", "about 2h30m"),
+        ({"workers": [{"name": "web", "replicas": 150}]}, ROOK, "web", "has room .* of the 150 machines"),
     ],
 )
 def test_limits_are_judged_by_the_configured_replicas(site, cluster, keys, pool, warning):
@@ -386,12 +370,13 @@ def test_routine_notes_of_export_are_no_warnings(site, recwarn):
     assert not recwarn.list
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("function", "warning"),
     [
         (lambda: False, "returned False"),
-        pytest.param(lambda node: None, "takes node", marks=pytest.mark.deep),
-        pytest.param(lambda prepared: None, "empty prepared", marks=pytest.mark.deep),
+        (lambda node: None, "takes node"),
+        (lambda prepared: None, "empty prepared"),
     ],
 )
 def test_function_that_proves_less_than_it_seems_causes_a_warning(site, function, warning):
@@ -414,9 +399,8 @@ def test_executed_hook_without_its_secret_causes_a_warning(site, tmp_path):
 WORKLOADS = {"workloads": True, "localVolumes": True}
 
 
-@pytest.mark.parametrize(
-    ("changed", "first"), [(["web"], "web-1"), pytest.param(None, "lab-cp-1", marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize(("changed", "first"), [(["web"], "web-1"), (None, "lab-cp-1")])
 def test_broken_daemon_set_costs_one_machine(site, changed, first):
     faults = [Fault.broken_daemon_set()]
     run = simulate(site(preconditions=WORKLOADS), faults=faults, pools={"web": 2}, changed=changed)
@@ -426,9 +410,10 @@ def test_broken_daemon_set_costs_one_machine(site, changed, first):
     assert "CrashLoopBackOff" in run.message
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "preconditions",
-    [pytest.param(only(), marks=pytest.mark.deep), WORKLOADS | {"waive": ["workload/simulated/node-driver"]}],
+    [only(), WORKLOADS | {"waive": ["workload/simulated/node-driver"]}],
 )
 def test_broken_daemon_set_that_nothing_compares_costs_every_machine(site, preconditions):
     run = simulate(site(preconditions=preconditions), faults=[Fault.broken_daemon_set()], **TWO)
@@ -452,12 +437,14 @@ def test_config_that_compares_workloads_can_be_rehearsed(site):
     assert result.exit_code == 0, result.output
 
 
+@pytest.mark.deep
 def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):
     run = simulate(site(enforce=False), pools={"a": 2, "b": 1}, changed=["a", "b"])
     assert rules(run)[0] == "parallel-deployments"
     assert len(run.replaced) == 3
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("provider", ["kubeadm", "talos-community"])
 def test_other_providers_roll_out_in_the_worker_order(site, provider):
     config = site({"workerOrder": ["b", "a"]}, controlPlaneProvider=provider, hooks={"afterMachine": [hook("a")]})
@@ -512,6 +499,7 @@ def test_check_selects_among_the_objects(site, keys, passes):
     assert bool(evaluate_check(config, "shop", {"items": [pod("a", True), pod("b", False)]})) is passes
 
 
+@pytest.mark.deep
 def test_a_run_of_one_pool_leaves_the_other(site):
     config = site({"controlPlane": {"name": "lab-cp"}})
     run = simulate(config, parameters={"pools": "lab-cp,web"}, pools={"db": 1, "web": 1})

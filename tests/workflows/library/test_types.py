@@ -67,7 +67,7 @@ def test_site_in_python_exports_the_same_as_its_config_file(tmp_path):
     assert isinstance(site.clusters, tuple)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("enforce", [True, False])
 def test_steps_that_are_typed_as_scripts_are_scripts(enforce):
     site = Site(image=workflows.Image(tag="1"), clusters=[workflows.Cluster(name="lab")], enforce=enforce)

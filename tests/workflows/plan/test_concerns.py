@@ -112,7 +112,7 @@ def test_active_run_is_noted_but_plan_stays_feasible() -> None:
     assert "is active" in said(found)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_warns_that_a_run_would_poll_again_before_refusing_if_a_machines_status_is_stale() -> None:
     """Check that `plan` marks its refusal as provisional when two machines are down and the state of a third is not yet
     known.
@@ -135,7 +135,7 @@ def test_plan_exits_3_if_the_clusters_lease_has_an_unknown_holder() -> None:
     assert (found.exit, found.insights[0].rule) == (3, "fence")
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_workers_only_plan_notes_that_the_workers_must_wait_for_the_control_plane() -> None:
     found = build_live_plan(ahead(scope="workers"))
     assert [pool.name for pool in found.pools] == [WORKERS]
@@ -177,7 +177,7 @@ def test_plan_reports_whether_the_rollout_fits_in_the_maintenance_window(windows
     assert ("maintenance window" in found) is bool(expected)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_says_rollout_may_not_fit_the_window_when_no_earlier_rollout_gives_an_estimate() -> None:
     assert "may not fit in the maintenance window" in said(ahead(windows="sat 22:00 6h"))
 
@@ -191,12 +191,12 @@ def test_plan_names_each_pool_that_the_topology_controller_has_yet_to_upgrade() 
 
 
 @pytest.mark.parametrize("zone", ["Nowhere/Land", "Europe"])
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_window_in_an_unknown_time_zone_is_reported_as_not_checked(zone: str) -> None:
     assert "not checked, a time zone is unknown" in said(ahead(windows=f"sat 22:00 6h {zone}"))
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("down", [1, 3])
 def test_plan_has_the_diagnosis_and_prints_each_cause_and_each_command_once(down: int) -> None:
     simulation = world("converged")

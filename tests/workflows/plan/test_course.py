@@ -63,6 +63,7 @@ def test_start_follows_the_trigger_and_the_backstop(
     assert [text.count(" submit --") for text in outputs(found)] == [int(bool(command))] * 3
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("backstop", "by"), [("continue", "person"), ("all", "trigger")])
 def test_smaller_control_plane_releases_workers_only_if_they_need_no_person(
     tmp_path: Path, backstop: str, by: str
@@ -74,6 +75,7 @@ def test_smaller_control_plane_releases_workers_only_if_they_need_no_person(
     assert (plan.course.start.by, "--scope" in plan.course.start.command) == (by, False)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("text", "by"), [(GATED, "unknown"), (CLUSTER, "sync")])
 def test_no_run_is_promised_without_a_workflow_template(tmp_path: Path, text: str, by: str) -> None:
     assert of_files(change(tmp_path, text, newer("cp", text=text))).clusters[0].course.start.by == by
@@ -89,6 +91,7 @@ def upgrade(folder: Path, before: str, after: str) -> Commits:
     return of_files(change(folder, before, {"lab/all.yaml": after}))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("kubernetes", "release", "patch", "versions", "addons"),
     [
@@ -110,16 +113,19 @@ def test_talos_upgrade_names_both_versions_and_the_addons_that_stay_old(
         assert (f"upgrade-k8s --to {kubernetes[1:]} --upgrade-kubelet=false" in form) is bool(addons)
 
 
+@pytest.mark.deep
 def test_rejected_commit_has_no_start_and_no_later_steps(tmp_path: Path) -> None:
     (plan,) = upgrade(tmp_path, talos("v1.35.1", "v1.13.1"), talos("v1.37.0", "v1.13.1")).clusters
     assert (plan.decision, plan.course.start, plan.course.afterwards) == ("refused", None, ())
 
 
+@pytest.mark.deep
 def test_commit_that_only_adds_machines_is_scaling(tmp_path: Path) -> None:
     (plan,) = upgrade(tmp_path, GATED, GATED.replace("replicas: 4", "replicas: 5")).clusters
     assert (plan.decision, plan.course.start) == ("scaling", None)
 
 
+@pytest.mark.deep
 def test_bump_of_a_site_with_many_settings_fits_on_one_screen(tmp_path: Path) -> None:
     found = planned(tmp_path, pool="", **BUSY_SITE)
     lines = [line for line, _ in render_plan(found, 100)]

@@ -32,15 +32,16 @@ def test_plan_warns_when_estimated_rollout_time_exceeds_the_workflow_deadline(mi
     assert warns(replace(ahead, run_timeout=timedelta(minutes=minutes))) is expected
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("applied", "configured", "expected"),
     [
         (None, "48h", True),
-        pytest.param(None, "72h", False, marks=pytest.mark.deep),
-        pytest.param({"activeDeadlineSeconds": 48 * 3600}, "72h", True, marks=pytest.mark.deep),
+        (None, "72h", False),
+        ({"activeDeadlineSeconds": 48 * 3600}, "72h", True),
         ({"activeDeadlineSeconds": 72 * 3600}, "48h", False),
-        pytest.param({}, "48h", True, marks=pytest.mark.deep),
-        pytest.param({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True, marks=pytest.mark.deep),
+        ({}, "48h", True),
+        ({"activeDeadlineSeconds": 365 * 24 * 3600}, "48h", True),
     ],
 )
 def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_config_file(
@@ -62,6 +63,7 @@ def test_deadline_of_the_installed_workflow_template_takes_precedence_over_the_c
     assert warns(preview_run(reader(simulation), parameters(), deadline=configured)) is expected
 
 
+@pytest.mark.deep
 def test_status_and_submit_warn_too() -> None:
     simulation = next_roll()
     asked = parameters(deadline="10m")

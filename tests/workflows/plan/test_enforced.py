@@ -46,7 +46,7 @@ def test_plan_lists_pools_in_the_rollout_order_that_the_workflow_template_config
     assert found.insights == ()
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_workers(tmp_path: Path) -> None:
     live = replace(reader(Person(cluster="homelab", enforce=True)), mode=DetectedMode(is_enforcing=True))
     live.poller.observer.parameters = parameters(enforce="true")
@@ -55,7 +55,7 @@ def test_plan_suggests_submitting_a_run_for_a_commit_that_changes_only_the_worke
     assert "--scope workers" in plan.course.start.command
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("is_applied", [False, True], ids=["in git", "applied"])
 def test_plan_of_one_pool_suggests_a_run_of_that_pool_only(tmp_path: Path, is_applied: bool) -> None:
     world = Person(cluster="homelab", workers={"homelab-workers": 2, "other": 1}, enforce=True)
@@ -73,7 +73,7 @@ def test_plan_of_one_pool_suggests_a_run_of_that_pool_only(tmp_path: Path, is_ap
 
 
 @pytest.mark.parametrize(("gate", "budget", "turns"), [(None, "1", 4), (Gate(), "1", 3 + 2 + 4), (Gate(), "2", 3 + 4)])
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_time_estimate_adds_up_the_durations_of_pools_that_must_roll_out_one_after_another(
     gate: Gate | None, budget: str, turns: int
 ) -> None:
@@ -115,7 +115,7 @@ def test_plan_suggests_submit_only_if_it_is_feasible(tmp_path: Path, surge: int,
     assert suggested == feasible
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(("replicas", "replaces"), [(5, False), (3, False), (3, True)])
 def test_plan_promises_a_run_for_the_workers_only_if_control_plane_machines_are_replaced(
     tmp_path: Path, replicas: int, replaces: bool

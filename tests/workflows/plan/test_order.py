@@ -78,7 +78,7 @@ def test_machine_predicted_to_be_replaced_first_is_the_one_that_the_real_control
     assert len(names) == 3
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_simulated_rollout_removes_machines_in_predicted_order() -> None:
     """Check the predicted removal order against the simulator, including a large worker pool whose name order differs
     from its age order.

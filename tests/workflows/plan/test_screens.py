@@ -74,7 +74,7 @@ def test_plan_output_matches_golden_file(name: str) -> None:
 
 
 @pytest.mark.parametrize("width", [60, 80, 140])
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_output_fits_the_screen_width_except_for_kubectl_commands(width: int) -> None:
     lines = [line for line, _ in render_plan(planned(world("refusal", 3)), width)]
     assert [line for line in lines if len(line) > width and not line.startswith("    kubectl ")] == []

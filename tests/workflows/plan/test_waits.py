@@ -46,6 +46,7 @@ def test_plan_fails_if_a_maintenance_window_is_too_short_for_a_health_check_to_b
     assert (found.exit, found.clusters[0].exit) == ((3, 3) if level == "error" else (0, 0))
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("pool", "code"), [("workers", 0), ("storage", 3)])
 def test_plan_fails_if_the_maintenance_window_is_too_short_for_the_health_check_of_a_changed_pool(
     pool: str, code: int, tmp_path: Path
@@ -54,12 +55,14 @@ def test_plan_fails_if_the_maintenance_window_is_too_short_for_the_health_check_
     assert planned(tmp_path, cluster, pool, windows=["sat 22:00 2h"]).exit == code
 
 
+@pytest.mark.deep
 def test_too_short_maintenance_window_does_not_make_plan_infeasible_in_watch_mode(tmp_path: Path) -> None:
     found = planned(tmp_path, enforce=False, windows=["sat 22:00 30s"])
     assert (found.exit, found.insights) == (0, ())
     assert "even outside the windows sat 22:00 30s" in found.clusters[0].course.start.text
 
 
+@pytest.mark.deep
 def test_plan_says_that_it_cannot_predict_delays_if_the_repository_lacks_the_workflow_template(tmp_path: Path) -> None:
     found = of_files(change(tmp_path, GATED, newer("workers", text=GATED)))
     assert ["not checked" in step.text for step in found.clusters[0].course.waits] == [True]

@@ -46,6 +46,7 @@ def test_only_the_control_plane_is_exported_verified_and_planned(run: Run, folde
     assert "MachineDeployment" not in planned.stdout
 
 
+@pytest.mark.deep
 def test_export_names_the_files_of_the_first_workers_and_warns_when_the_last_go(run: Run, folder: Path) -> None:
     workers = edit_cluster(folder, workers=[])["workers"]
     run("export")

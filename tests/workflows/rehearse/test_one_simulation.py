@@ -47,6 +47,7 @@ def hook(name: str) -> dict[str, Any]:
     return {"name": name, "templateRef": {"name": "ops", "template": name}}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("cluster", "keys", "expected"),
     [
@@ -60,11 +61,8 @@ def hook(name: str) -> dict[str, Any]:
             },
             "a person approves",
             id="waits",
-            marks=pytest.mark.deep,
         ),
-        pytest.param(
-            {"workers": [WEB]}, {"enforce": False}, "deleting 1 (web-1)", id="watch mode", marks=pytest.mark.deep
-        ),
+        pytest.param({"workers": [WEB]}, {"enforce": False}, "deleting 1 (web-1)", id="watch mode"),
         pytest.param(
             {"controlPlane": CONTROL_PLANE, "workers": [{"name": "cp", "replicas": 2, "soak": "1h"}]},
             {},
@@ -144,6 +142,7 @@ def test_each_pool_goes_to_its_own_next_patch_release(folder: Path) -> None:
     assert "v1.34.8" in simulated.log
 
 
+@pytest.mark.deep
 def test_both_replace_only_the_control_plane_of_a_cluster_without_workers(run: Run, folder: Path) -> None:
     path = config(folder, {"controlPlane": CONTROL_PLANE, "workers": []})
     simulated = simulate(path)

@@ -67,10 +67,8 @@ def test_rehearse_takes_pool_sizes_from_config_file(run: Run) -> None:
     assert result.stdout.endswith("rehearse --cluster-name homelab --scope workers --log\n"), "the same one again"
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    ("flags", "noted"), [("--only one --log", True), pytest.param("--only one", False, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize(("flags", "noted"), [("--only one --log", True), ("--only one", False)])
 def test_log_of_a_users_cluster_comes_with_a_note_about_what_is_not_simulated(
     run: Run, snapshot: Path, flags: str, noted: bool
 ) -> None:
@@ -79,7 +77,7 @@ def test_log_of_a_users_cluster_comes_with_a_note_about_what_is_not_simulated(
     assert ("are not simulated" in result.stderr) == noted
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_uses_run_parameters_from_config_unless_flags_override_them(run: Run, folder: Path) -> None:
     site = folder / "rollout.yaml"
     site.write_text(site.read_text() + "\nparameters:\n  workersTimeout: 20m\n  requiredConditions: StorageSettled\n")
@@ -116,7 +114,7 @@ def test_rehearse_exits_3_if_worker_pools_would_roll_out_in_parallel_or_max_surg
     assert "[max-surge]" in result.stdout
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearse_uses_machine_durations_from_snapshot(run: Run, snapshot: Path) -> None:
     took = {
         pool: json.loads(run("rehearse", "--snapshot", str(snapshot), "--only", pool, "-o", "json").stdout)
@@ -126,7 +124,7 @@ def test_rehearse_uses_machine_durations_from_snapshot(run: Run, snapshot: Path)
     assert 55 * 60 < took["gpu"]["simulatedSeconds"] < 65 * 60, "two machines, half an hour each"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearsal_with_a_stuck_drain_succeeds_once_the_pools_drain_timeout_expires(run: Run, folder: Path) -> None:
     limited = SNAPSHOT | {"workers": [{"name": "cpu", "replicas": 2, "drainTimeout": "15m"}]}
     stuck = ("rehearse", "--snapshot", str(written(folder, limited)), "--only", "cpu", "--fault", "stuck-drain")
@@ -206,7 +204,7 @@ def test_rehearse_save_flag_refuses_to_overwrite_a_file_that_is_not_a_snapshot(r
 # -- enforce mode
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearsal_in_enforce_mode_rolls_out_machine_deployments_in_the_snapshots_order(run: Run, folder: Path) -> None:
     workers = [{"name": name, "replicas": 1} for name in "ba"]
     flags = ("rehearse", "--snapshot", str(written(folder, SNAPSHOT | {"enforce": True, "workers": workers})))
@@ -251,7 +249,7 @@ def test_rebuilding_storage_keeps_its_data_only_with_the_gate(run: Run) -> None:
     assert "Fewest copies of the data 0 of 3: the data is lost 2 of 3" in chart
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_rehearsal_names_its_hooks_and_replaces_one_machine_at_a_time_with_them(run: Run, folder: Path) -> None:
     workers = [{"name": name, "replicas": 1} for name in "ab"]
     hooked = SNAPSHOT | {"enforce": True, "workers": workers, "hooks": '{"": {"afterMachine": ["smoke"]}}'}
@@ -297,12 +295,12 @@ def test_snapshot_of_live_cluster_omits_secrets_and_replays_identically(
     assert again.stdout.splitlines()[:-1] == result.stdout.splitlines()[:-1], "the same without the cluster"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "flags",
     [
-        pytest.param("--enforce", marks=pytest.mark.deep),
-        pytest.param("--no-enforce", marks=pytest.mark.deep),
+        "--enforce",
+        "--no-enforce",
         "--enforce --api v1beta1",
     ],
 )

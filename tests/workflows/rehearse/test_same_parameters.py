@@ -127,6 +127,7 @@ def test_snapshot_keeps_the_parameters_that_name_no_host_or_secret(real: Paramet
     ]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("mode", ["enforce: false", ""], ids=["watch", "enforce"])
 def test_rehearsal_ends_at_the_deadline_of_the_config_or_the_template(mode: str) -> None:
     site = config(MINIMAL + only_line() + mode)  # a wait for workloads does not count as active time
@@ -146,7 +147,8 @@ def test_rehearsal_does_not_remediate_without_the_credential() -> None:
     assert prepared(blueprint_of(site)).parameters.max_remediations == 0
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 3))])
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", range(3))
 def test_healthy_rehearsal_reports_no_rule(seed: int, capsys: pytest.CaptureFixture[str]) -> None:
     assert EXAMPLE_PARAMETERS["syncPeriod"] == RECOMMENDED_PERIOD
     rehearsal = rehearse_scenario("healthy", seed)

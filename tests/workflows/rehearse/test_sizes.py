@@ -19,6 +19,7 @@ def huge(folder: Path) -> Path:
     return folder / "huge.py"
 
 
+@pytest.mark.deep
 def test_large_cluster_is_founded_in_the_past() -> None:
     world = Simulation(workers={"big": 150}, enforce=True)
     assert (

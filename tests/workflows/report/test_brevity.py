@@ -49,7 +49,7 @@ def failed_hook() -> Report:
     return report(finished(lab)).model_copy(update={"hook_log": LOG})
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("name", ["healthy", "failed_hook"])
 def test_report_of_six_machines_matches_golden_file_and_has_at_most_30_lines(
     name: str, request: pytest.FixtureRequest
@@ -84,7 +84,7 @@ def test_long_hook_log_stays_text_and_within_30_lines(failed_hook: Report, width
     assert not [line for line in render_markdown(found) if "<script>" in line and not line.startswith("    ")]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verdict_covers_every_scope(healthy: Report) -> None:
     assert (healthy.run.sentence, healthy.replaced) == (BOTH_SCOPES, 6)
 
@@ -100,7 +100,7 @@ def test_verdict_of_a_rehearsal_covers_every_scope() -> None:
     assert json.loads(result.stdout)["sentence"] == BOTH_SCOPES
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_everything_has_each_event_and_each_remedy(failed_hook: Report) -> None:
     text = " ".join(" ".join(render_text(failed_hook, everything=True)).split())
     commands = [command for remedy in collect_remedies(failed_hook.causes) for command in remedy.commands]
@@ -112,7 +112,7 @@ def test_everything_has_each_event_and_each_remedy(failed_hook: Report) -> None:
     assert "<details open>" not in render_page(failed_hook)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_notices_beyond_the_limit_are_counted(healthy: Report) -> None:
     acts = tuple(Mark(at=healthy.began_at, what=f"reboot of w-{number}", rule="act") for number in range(40))
     found = list(render_text(healthy.model_copy(update={"marks": acts})))

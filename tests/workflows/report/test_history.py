@@ -91,7 +91,7 @@ def test_count_of_replaced_machines_includes_one_that_was_replaced_before_the_ru
     assert counts(simulation) == {3}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_counts_all_replaced_machines_although_a_killed_pod_lost_its_events(tmp_path: Path) -> None:
     def kill() -> None:
         raise Killed
@@ -130,7 +130,7 @@ def test_report_data_does_not_depend_on_the_wording_of_log_lines(
     assert found.model_dump(exclude={"log"}) == expected.model_dump(exclude={"log"})
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_suggested_commands_survive_truncated_argo_node_messages(tmp_path: Path) -> None:
     workflow = stored(ended("second-failure", tmp_path))
     expected = parse_run(workflow).result
@@ -148,20 +148,20 @@ def test_report_works_for_an_older_workflow_template_without_the_events_output(r
     assert found.log
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_counts_replaced_machines_even_if_the_argo_output_parameter_with_that_count_is_missing(
     rolled: Workflow,
 ) -> None:
     assert later(edited(rolled, "replaced", lambda _: None)).replaced == 3
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_is_complete_even_if_the_workflow_lacks_the_timeline_output_parameter(rolled: Workflow) -> None:
     found = later(edited(rolled, "timeline", lambda _: None))
     assert (pairs(found), found.missing) == (PAIRS, ())
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_of_an_enforce_mode_run_lists_the_permits_that_it_granted(tmp_path: Path) -> None:
     simulation = finish(rolling(enforce=True), tmp_path, enforce="true")
     found = later(stored(simulation))

@@ -36,7 +36,7 @@ def test_report_shows_each_machine_replacement_as_finished_only_after_its_soak_t
     assert sum(mark.rule == "replacement" for mark in found.marks) == 6
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_report_of_a_failed_run_lists_its_unfinished_machine_replacements(tmp_path: Path) -> None:
     simulation = rolling(enforce=True)
     faults.add_stuck_hook(simulation, f"{WORKERS}-1")

@@ -28,8 +28,8 @@ def test_status_warns_if_etcd_quorum_or_an_unhandled_pre_terminate_hook_blocks_a
     assert insight.commands == commands[:1]
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("provider", [pytest.param("talos", marks=pytest.mark.deep), "talos-community"])
+@pytest.mark.deep
+@pytest.mark.parametrize("provider", ["talos", "talos-community"])
 def test_rehearsal_uses_the_configured_control_plane_provider(provider: str) -> None:
     site = load(Path(__file__).parents[3] / "tests/support/defaults/rollout.yaml").model_copy(
         update={"control_plane_provider": provider}

@@ -76,7 +76,7 @@ def test_status_says_that_runs_could_not_be_read_if_listing_workflows_is_forbidd
     assert now.read_errors == (f"the runs in namespace {RUN_NAMESPACE}: workflows.argoproj.io is forbidden",)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_every_machine_change_is_printed_once() -> None:
     simulation = world("healthy")
     eyes, told, before = reader(simulation), [], None
@@ -114,7 +114,7 @@ def test_cli_is_throttled_after_too_many_api_requests_and_rollout_progress_lifts
 
 
 @pytest.mark.parametrize(("workflow", "notices"), [(ROLLED, 1), (run("Running"), 0)])
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_follow_mode_prints_one_notice_that_it_is_waiting_for_a_run_if_none_is_active(
     workflow: dict[str, object], notices: int
 ) -> None:
@@ -144,7 +144,7 @@ def watch_until(
     return progress.getvalue(), "\n".join(last_lines)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("down", [(), ("homelab-workers-1", "homelab-workers-2")])
 def test_log_is_the_same_if_argo_is_slow_to_end_a_failed_run(down: tuple[str, ...]) -> None:
     output = watch_until(90, ENDING, *down)
@@ -152,7 +152,7 @@ def test_log_is_the_same_if_argo_is_slow_to_end_a_failed_run(down: tuple[str, ..
     assert "".join(output).count(FAILURE) == 1
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_long_ending_is_logged_without_the_failure() -> None:
     progress, _ = watch_until(400, ENDING)
     assert progress.count("is ending") == 1
@@ -165,7 +165,7 @@ def test_lost_quorum_is_logged_at_once_while_the_run_ends() -> None:
     assert "[quorum]" in progress
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("form", [StreamFormat.TABLE, StreamFormat.WIDE])
 def test_watch_does_not_advise_watch_after_a_lost_pod(form: StreamFormat) -> None:
     workflow = run("Running")

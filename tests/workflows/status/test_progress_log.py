@@ -85,7 +85,7 @@ def long_wait(text: str) -> tuple[str, str]:
     return wait, command
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_failing_check_is_printed_once_with_the_next_command() -> None:
     homelab = Watched("workers")
     homelab.check_passes = lambda: not 300 < homelab.cluster.seconds < 1500

@@ -121,7 +121,7 @@ def held_up(seconds: float) -> Situation:
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() -> None:
     """The etcd problem is not mentioned for 30 s after a machine becomes Ready, as the provider has yet to see it in
     etcd.
@@ -135,7 +135,7 @@ def test_explain_mentions_once_that_the_control_plane_provider_waits_for_etcd() 
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_explain_command_mentions_a_version_skew_that_blocks_a_machine_set_only_once() -> None:
     simulation = with_run("converged", 0, run("Running", node("workers", "Running")))
     simulation.change_pool_spec(WORKERS, version="v1.36.0")
@@ -166,10 +166,8 @@ def test_explain_reports_what_a_queued_run_waits_for_even_if_the_cluster_is_up_t
     assert "Queued behind capi-homelab-x7k2p: second" in explain_situation(reader(simulation).poll()).text
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize(
-    "width", [60, pytest.param(80, marks=pytest.mark.deep), pytest.param(140, marks=pytest.mark.deep)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("width", [60, 80, 140])
 def test_every_output_line_fits_the_terminal_width_except_kubectl_commands(width: int) -> None:
     lines = list(render_status(build_status(reader(SITUATIONS["breach"]()).poll()), width))
     assert [line for line, _ in lines if len(line) > width and not line.startswith("      kubectl ")] == []

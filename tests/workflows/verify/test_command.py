@@ -62,7 +62,7 @@ def test_sarif_output_is_valid_against_the_official_schema(broken: Path) -> None
     assert document["runs"][0]["invocations"] == [{"executionSuccessful": True}]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_sarif_reports_unsuccessful_execution_for_unknown_since_commit(broken: Path) -> None:
     document = json.loads(run("tree", "-o", "sarif", "--since", "gone").stdout)
     jsonschema.validate(document, SARIF)
@@ -102,7 +102,7 @@ def test_warnings_without_errors_exit_0(tmp_path: Path, monkeypatch: pytest.Monk
     assert run(str(tmp_path)).exit_code == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_finds_no_errors_in_this_repositorys_overlay_folder(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -126,7 +126,7 @@ def test_since_option_verifies_changes_against_the_given_commit(
     assert "not verified" in run("home", "--since", "nothing").stderr
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_prints_a_hint_if_the_since_commit_is_unknown_or_identical_to_the_working_tree(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

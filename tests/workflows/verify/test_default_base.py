@@ -59,6 +59,7 @@ def test_pushed_branch_that_tracks_itself_and_its_detached_checkout(origin: Path
     assert_finds_the_change(folder)
 
 
+@pytest.mark.deep
 def test_later_commits_of_the_default_branch_are_not_changes_of_the_branch(origin: Path) -> None:
     git(origin, "branch", "topic")
     commit_bad_change_and_another(origin)
@@ -106,6 +107,7 @@ def test_default_branch_is_not_guessed_among_unusual_names(origin: Path) -> None
     assert run(origin).exit_code == 2
 
 
+@pytest.mark.deep
 def test_repository_without_a_commit_passes_with_a_note(tmp_path: Path) -> None:
     git(written(tmp_path, KUSTOMIZED), "init", "-q")
     result = run(tmp_path)

@@ -30,7 +30,7 @@ def test_verify_exits_with_code_2_and_suggests_git_fetch_if_the_since_commit_is_
     assert run(tmp_path, monkeypatch, "--since", "HEAD").exit_code == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_commit_missing_from_shallow_clone_suggests_unshallow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     origin = committed(written(tmp_path / "origin", KUSTOMIZED))
     first = git(origin, "rev-parse", "HEAD").strip()
@@ -62,7 +62,7 @@ def test_error_finding_gives_exit_code_3_even_if_the_since_commit_is_missing(
 SITES = {f"{site}/cluster.yaml": CLUSTER for site in ("site-a", "site-b")} | SETTINGS
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_same_named_clusters_in_two_folders_are_not_compared_with_each_other(tmp_path: Path) -> None:
     other = CLUSTER.replace("talosVersion: v1.13", "talosVersion: v1.12").replace("v1.36.1", "v1.35.1")
     committed(written(tmp_path, SITES | {"site-b/cluster.yaml": other}))
@@ -134,7 +134,7 @@ def test_changing_an_immutable_template_is_an_error_unless_only_a_null_field_is_
     assert changes(tmp_path, before, after) == expected
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_a_file_that_did_not_change_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED | {f"apps/{number}.yaml": f"a: {number}\n" for number in range(20)}))
     written(tmp_path, {"apps/3.yaml": "a: new\n"})
@@ -154,7 +154,7 @@ def test_a_file_that_did_not_change_is_parsed_once(tmp_path: Path, monkeypatch: 
     )
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_only_changed_files_are_read_from_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     committed(written(tmp_path, KUSTOMIZED | {"apps/1.yaml": "a: 1\n", "apps/2.yaml": "a: 2\n"}))
     written(tmp_path, {"apps/1.yaml": "a: new\n"})

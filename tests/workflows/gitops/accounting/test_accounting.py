@@ -289,20 +289,8 @@ def test_change_that_may_reach_a_machine_is_unread(case: str, tmp_path: Path) ->
     assert [text for text in outputs(found) if NONE in text] == []
 
 
-CONSTANTS = [
-    "new chart",
-    "remote base",
-    "unknown kind",
-    "encrypted variable",
-    "Job with kubectl",
-    "script that applies",
-    "chart with a host",
-]
-
-
-@pytest.mark.parametrize(
-    "case", [*CONSTANTS, *(pytest.param(case, marks=pytest.mark.deep) for case in UNREAD if case not in CONSTANTS)]
-)
+@pytest.mark.deep
+@pytest.mark.parametrize("case", UNREAD)
 def test_what_has_not_changed_is_a_constant(case: str, tmp_path: Path) -> None:
     before, after = UNREAD[case]
     found = of_files(compare(tmp_path, before | after, {"README.md": "Notes"}))
@@ -324,6 +312,7 @@ def test_all_clear_for_the_chart_of_an_application_states_its_assumption(case, t
     assert f"{NONE}; 1 application chart not rendered" in next(render_plan(plan, 200))[0]
 
 
+@pytest.mark.deep
 def test_plan_that_names_machines_states_the_assumption_too(tmp_path):
     before, after = ASSUMED["remote"]
     plan = of_files(compare(tmp_path, before, after | newer("workers")))
@@ -331,18 +320,21 @@ def test_plan_that_names_machines_states_the_assumption_too(tmp_path):
     assert "1 application chart not rendered (HelmRelease flux-system/shop)" in "".join(render_markdown(plan))
 
 
+@pytest.mark.deep
 def test_renamed_applier_is_one_warning_that_names_the_cluster(tmp_path: Path) -> None:
     tree = ENCRYPTED | {"by.yaml": FROM_SECRET.replace(", postBuild", f"{PRUNE}, postBuild")}
     (insight,) = of_files(compare(tmp_path, *edit(tree, "by.yaml", "name: lab", "name: machines"))).insights
     assert "may delete everything that it applied; this may affect Cluster" in insight.cause
 
 
+@pytest.mark.deep
 def test_unchanged_secret_is_no_warning_of_a_rollout(tmp_path: Path) -> None:
     found = compare(tmp_path, ENCRYPTED, newer("workers", text=ENCRYPTED["lab/all.yaml"]))
     assert found.rollouts_by_cluster
     assert [each for each in found.notices if each.rule == "unread"] == []
 
 
+@pytest.mark.deep
 def test_chart_of_the_repository_is_to_be_rendered_rather_than_listed(tmp_path: Path) -> None:
     notes = " ".join(compare(tmp_path, CHART, {"chart/values.yaml": "a: 1\n"}).not_checked_messages)
     assert "--helm" in notes
@@ -383,6 +375,7 @@ def test_deleted_file_symlink_and_submodule_are_accounted_for(commits: str, tmp_
     assert statuses(found) == {"NOTES.md": "unrelated", "shared/host.yaml": "unread", "vendor": "unread"}
 
 
+@pytest.mark.deep
 def test_file_name_that_is_not_unicode_is_printed(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, *added("a\udcff", "text")))
     assert all("udcff" in text for text in outputs(found))

@@ -83,14 +83,16 @@ def test_unexported_edit_is_unread_if_the_config_has_another_name(case: str, fol
     assert [(each.rule, each.commands[0].split()[1]) for each in found.insights] == [("unread", "export")]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     "case",
     [
         "version",
-        *(
-            pytest.param(case, marks=pytest.mark.deep)
-            for case in ("size", "name", "template", "patch", "setting of runs")
-        ),
+        "size",
+        "name",
+        "template",
+        "patch",
+        "setting of runs",
     ],
 )
 def test_error_cites_the_edited_line(case: str, folder: Path) -> None:
@@ -114,6 +116,7 @@ def test_export_of_one_setting_does_not_cover_a_later_edit(folder: Path) -> None
     assert [(each.rule, each.level) for each in planned(folder, *EDITS["version"]).insights] == [("export", "error")]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("exported", "rules"), [(False, ["export"]), (True, [])])
 def test_setting_of_runs_replaces_no_machine(exported: bool, rules: list[str], folder: Path) -> None:
     found = planned(folder, "rollout.yaml", "monitoring: false", "monitoring: true", exported=exported)
@@ -149,6 +152,7 @@ def test_config_that_does_not_load_is_unread(cause: str, folder: Path) -> None:
     assert cause in analyze_git_range(str(folder), "HEAD~..HEAD").notices[0].cause
 
 
+@pytest.mark.deep
 def test_without_cel_an_exported_invalid_expression_gets_a_warning(
     folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -114,7 +114,7 @@ def test_unrendered_chart_is_reported_once(by: str, tmp_path: Path) -> None:
     assert found.place.path.endswith("by.yaml" if by else "Chart.yaml")
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_hundred_unrendered_charts_are_reported_in_one_finding(tmp_path: Path) -> None:
     charts = {f"charts/{i}/Chart.yaml": "apiVersion: v2\nname: x\nversion: 1.0.0\n" for i in range(100)}
     (found,) = texts(written(tmp_path, KUSTOMIZED | charts), "unread")

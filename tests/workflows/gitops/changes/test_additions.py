@@ -52,17 +52,20 @@ def test_added_machines_are_counted_and_need_hosts(before, after, expected, tmp_
     assert [("free host" in text) for text in outputs(found)[:2]] == [bool(expected)] * 2
 
 
+@pytest.mark.deep
 def test_cluster_that_is_only_new_to_git_adds_no_machine(tmp_path: Path):
     analysis = compare(tmp_path, {"lab/all.yaml": "# nothing\n", "by.yaml": FLUX}, {"lab/all.yaml": CLUSTER})
     assert added(of_files(analysis)) == {}
 
 
+@pytest.mark.deep
 def test_added_machine_is_not_also_counted_as_replaced(tmp_path: Path):
     analysis = commit(tmp_path, workers(5, newer("workers", "v1.35.0")["lab/all.yaml"]))
     assert ": 4 machines to replace, 1 machine to add" in format_headline(of_files(analysis).clusters[0])
     assert ": 3 machines to replace, 2 machines to add" in format_headline(live(analysis))
 
 
+@pytest.mark.deep
 def test_pool_that_is_large_enough_already_adds_no_machine(tmp_path: Path):
     assert added(live(commit(tmp_path, workers(3), workers(2)))) == {}
 

@@ -57,6 +57,7 @@ def test_verify_reports_ondelete_workers_as_a_warning_in_enforce_mode_and_an_err
     }
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("exempt", "parallel"), [({}, True), (WORKERS, False)])
 def test_verify_does_not_count_an_exempt_pool_when_it_checks_for_parallel_rollouts_in_watch_mode(
     tmp_path: Path, exempt: dict[str, object], parallel: bool

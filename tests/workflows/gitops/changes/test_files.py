@@ -150,7 +150,7 @@ def test_commit_is_infeasible_if_it_rolls_out_several_machine_deployments_or_max
     assert errors(change(tmp_path / "other", newer("workers", text=CLUSTER.replace('"0%"', "1")))) == {"max-surge"}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_accepts_an_old_nonzero_max_surge_in_a_pool_that_the_commit_does_not_roll_out(tmp_path: Path) -> None:
     surging = CLUSTER.replace('"0%"', "1")
     committed(written(tmp_path, KUSTOMIZED | {"lab/all.yaml": surging}))
@@ -164,7 +164,7 @@ def test_invalid_talos_patch_makes_commit_infeasible(tmp_path: Path) -> None:
     assert errors(change(tmp_path, {"lab/all.yaml": f"{refers}---\n{template}"})) == {"talos-patch"}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_does_not_validate_a_cluster_that_the_commit_leaves_unchanged(tmp_path: Path) -> None:
     """Check that `plan` ignores the rollout strategy of an unchanged cluster, which is left to `verify`."""
     other = {"south/all.yaml": CLUSTER.replace("homelab", "south").replace('"0%"', "1")}

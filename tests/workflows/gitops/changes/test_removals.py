@@ -93,7 +93,7 @@ def test_removing_the_flux_kustomization_counts_as_deleting_all_pools_that_it_ap
     assert deleted(of_files(compare(tmp_path, {"lab/all.yaml": CLUSTER, "by.yaml": FLUX}, {"by.yaml": ""}))) == POOLS
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_predicts_no_machine_deletion_when_a_commit_only_moves_manifests_to_another_file(tmp_path: Path) -> None:
     before = {"lab/all.yaml": CLUSTER, "by.yaml": FLUX}
     found = of_files(compare(tmp_path, before, {"lab/all.yaml": "", "lab/new.yaml": CLUSTER}))
@@ -110,7 +110,7 @@ def test_topology_scale_down_and_removed_deployment_are_reported_as_deletions(tm
     assert deleted(found) == {"lab-one": 3, "lab-two": None}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(("after", "held"), [(control_plane(3, GATED), True), (GATED.replace(": 4\n", ": 2\n"), False)])
 def test_plan_suggests_the_submit_command_for_scaling_down_the_control_plane_but_not_the_workers(
     after: str, held: bool, tmp_path: Path
@@ -155,7 +155,7 @@ def test_plan_lists_a_change_that_it_cannot_evaluate(case: str, tmp_path: Path) 
     assert [text for text in outputs(found) if NONE in text] == []
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("case", sorted(UNREAD.keys() - {"not-yaml"}))
 def test_plan_does_not_warn_about_unsupported_manifests_that_the_commit_leaves_unchanged(
     case: str, tmp_path: Path
@@ -171,7 +171,7 @@ def test_plan_fails_if_a_commit_scales_a_control_plane_of_an_unsupported_kind_do
     assert (deleted(found), found.exit, found.unread) == ({"homelab-cp": 2}, 3, ())
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_predicts_no_rollout_if_a_commit_only_moves_the_control_plane_to_a_new_api_version(tmp_path: Path) -> None:
     def manifest(version: str, template: str) -> str:
         return topology.item(f"controlplane.cluster.x-k8s.io/{version}", "TalosControlPlane", "cp", template)
@@ -234,7 +234,7 @@ def test_plan_uses_the_live_replica_count_to_report_how_many_machines_a_commit_d
     assert deleted(live(commit(tmp_path, CLUSTER.replace("replicas: 4", f"replicas: {replicas}")))) == expected
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_machine_that_a_commit_deletes_is_not_also_counted_as_replaced(tmp_path: Path) -> None:
     after = newer("workers", "v1.35.0")["lab/all.yaml"].replace("replicas: 4", "replicas: 1")
     assert ": 1 machine to replace, 2 machines to delete" in format_headline(live(commit(tmp_path, after)))

@@ -56,6 +56,7 @@ def test_cluster_class_version_upgrade_is_feasible_with_its_pools_replaced_in_se
     )
 
 
+@pytest.mark.deep
 def test_plan_predicts_no_machine_replacements_for_a_new_or_empty_cluster_class_pool(tmp_path: Path) -> None:
     empty = topology.CLUSTER.replace("name: one", "name: one\n        replicas: 0")
     after = empty.replace(*UPGRADE)
@@ -90,6 +91,7 @@ def test_same_named_pools_in_different_namespaces_are_validated_separately(
 EMPTY = SURGING.replace("replicas: 4", "replicas: 0")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("before", "after"), [(EMPTY, EMPTY), (EMPTY, SURGING), (SURGING, EMPTY)])
 def test_plan_predicts_no_replacements_for_a_pool_with_zero_replicas(before: str, after: str, tmp_path: Path) -> None:
     found = commit(tmp_path, after.replace(*UPGRADE), before)
@@ -106,6 +108,7 @@ def test_autoscaled_pool_is_checked_for_max_surge_even_with_zero_or_absent_repli
     assert errors(commit(tmp_path, newer("workers", text=before)["lab/all.yaml"], before)) == {"max-surge"}
 
 
+@pytest.mark.deep
 def test_nonzero_max_surge_is_only_a_warning_for_a_pool_with_zero_replicas(tmp_path: Path) -> None:
     assert levels(tmp_path, {"all.yaml": EMPTY}, "max-surge") == ["warning"]
     assert [any(check_pool_strategy(replace(BLANK_POOL, replicas=number))) for number in (0, 1)] == [False, True]
@@ -248,6 +251,7 @@ FLUX_ONLY = {
 }
 
 
+@pytest.mark.deep
 def test_a_tree_with_only_flux_gets_no_findings_about_argo_cd(tmp_path: Path) -> None:
     found = report(written(tmp_path, FLUX_ONLY)).findings
     assert [(each.rule, each.subject) for each in found] == [("unlisted", "Kustomization flux-system/lab")]

@@ -30,7 +30,7 @@ def test_verify_and_the_run_agree_on_whether_a_talos_configuration_has_changed(c
     assert replaced == ["TalosControlPlane"] * bool(differences(have, want))
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_consequences_of_each_pool_are_computed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     computed: list[str] = []
 

@@ -126,6 +126,7 @@ def test_field_that_a_later_release_or_a_client_side_apply_may_admit_is_a_warnin
     assert said(found, Level.ERROR) == []
 
 
+@pytest.mark.deep
 def test_variable_and_earlier_mistake_are_not_held_against_a_commit(tmp_path):
     before = edit(lab(), "MachineDeployment", (*WORKER, "ofTomorrow"), 1)
     found = plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "minReadySeconds"), "${WAIT}"))
@@ -153,6 +154,7 @@ def test_changed_argument_is_named_and_its_value_is_not(tmp_path):
     assert change.reasons == ("kubeadmConfigSpec.clusterConfiguration.apiServer.extraArgs.b",)
 
 
+@pytest.mark.deep
 def test_migrated_template_with_unsorted_arguments_needs_sorting_and_no_new_name(tmp_path):
     path = (*WORKER, *ARGUMENTS[1:])
     before = edit(lab("v1beta1"), "KubeadmControlPlaneTemplate", path, {"b": "", "a": ""})
@@ -168,12 +170,14 @@ def test_remediation_mark_in_a_template_may_replace_every_machine(tmp_path):
     assert any(plan(tmp_path, lab(), edit(lab(), "MachineDeployment", path, "")).unevaluated_by_cluster.values())
 
 
+@pytest.mark.deep
 def test_upgrade_of_a_paused_pool_says_that_it_waits(tmp_path):
     before = edit(lab(), "MachineDeployment", ("spec", "paused"), True)
     found = plan(tmp_path, before, edit(before, "MachineDeployment", (*WORKER, "failureDomain"), "a"))
     assert (replaced(found), rules(found)) == ({"MachineDeployment"}, ["no-effect"])
 
 
+@pytest.mark.deep
 def test_another_order_of_the_arguments_in_a_template_is_no_reason_to_advise_a_new_name(tmp_path):
     path = (*WORKER, "joinConfiguration", "nodeRegistration", "kubeletExtraArgs")
     before, after = (
@@ -191,6 +195,7 @@ def test_value_of_a_talos_patch_is_compared_as_json(old, new, rolls, tmp_path):
     assert bool(compare(tmp_path, *({"all.yaml": each} for each in texts)).rollouts_by_cluster) is rolls
 
 
+@pytest.mark.deep
 def test_removing_rollout_after_replaces_nothing(tmp_path):
     found = plan(
         tmp_path, edit(lab(), "MachineDeployment", ("spec", "rollout", "after"), "2026-01-01T00:00:00Z"), lab()
@@ -203,6 +208,7 @@ def test_empty_list_in_a_talos_control_plane_is_an_error(tmp_path):
     assert rules(compare(tmp_path, {"all.yaml": CLUSTER}, {"all.yaml": after}), Level.ERROR) == ["talos-patch"]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("kind", "path", "value"),
     [
@@ -256,6 +262,7 @@ def test_new_template_gets_one_line_if_its_content_or_the_reference_was_forgotte
     assert [(rule, expected in text) for rule, text in found] == ([("no-effect", True)] if expected else [])
 
 
+@pytest.mark.deep
 def test_advice_on_pools_that_share_a_patch_names_no_cluster_class(tmp_path):
     def files(version):
         tree = lab() | {"second": with_value(lab()["MachineDeployment"], ("metadata", "name"), "second")}

@@ -54,6 +54,7 @@ def test_error_is_shown_once_and_only_for_the_range_that_causes_it(case: str, tm
     assert errors(analyze_git_range(str(written(tmp_path, shifted)), "HEAD")) == []
 
 
+@pytest.mark.deep
 def test_old_error_in_a_renamed_file_is_not_new(tmp_path: Path) -> None:
     committed(written(tmp_path, TREE | {"web/a.yaml": TEMPLATE}))
     (tmp_path / "web/a.yaml").rename(tmp_path / "web/b.yaml")
@@ -65,6 +66,7 @@ def test_old_error_does_not_hide_the_same_one_in_another_file(tmp_path: Path) ->
     assert errors(files) == ["plaintext-secret"]
 
 
+@pytest.mark.deep
 def test_secret_that_git_stores_encrypted_is_no_error(tmp_path: Path) -> None:
     before = TREE | {"web/secret.yaml": "\0GITCRYPT\0stored"}
     assert errors(compare(tmp_path, before, {"web/secret.yaml": SECRET})) == []

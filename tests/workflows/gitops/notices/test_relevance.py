@@ -41,7 +41,7 @@ def test_problem_of_another_application_is_one_note_and_no_finding(case: str, tm
     assert (of_files(files).exit, len(files.not_checked_messages)) == (0, len(clean.not_checked_messages) + 1)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("reverse", [False, True])
 def test_breaking_or_fixing_another_application_replaces_no_machine(reverse: bool, tmp_path: Path) -> None:
     texts = [{"web/kustomization.yaml": f"resources: [{name}]\n"} for name in ("a.yaml", "gone.yaml")]
@@ -65,7 +65,7 @@ def test_changed_chart_or_values_of_any_application_cannot_be_evaluated(change: 
     assert (plan.unread, rules(plan)) == (("Kustomization web",), [("unread", "warning")])
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_every_chart_that_reads_a_changed_file_is_named(tmp_path: Path) -> None:
     charts = {f"{name}/kustomization.yaml": CHARTS for name in "abc"} | {
         "more.yaml": "".join(flux(name, name) for name in "abc")
@@ -147,7 +147,7 @@ def test_changed_pool_that_no_kustomization_lists_cannot_be_evaluated(
     assert rules(plan) == [*more, ("unlisted", "warning")]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_each_pool_that_breaks_a_rule_is_named_and_a_common_command_is_printed_once(tmp_path: Path) -> None:
     pool = next(
         each
@@ -165,7 +165,7 @@ def test_each_pool_that_breaks_a_rule_is_named_and_a_common_command_is_printed_o
     assert {form.count(f"{command}\n") for command in commands for form in (f"{text}\n", markdown)} == {1}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_version_bump_beside_many_charts_fits_on_one_screen(tmp_path: Path) -> None:
     names = [f"app{number}" for number in range(25)]
     apps = {f"{name}/kustomization.yaml": CHARTS for name in names} | {
@@ -257,7 +257,7 @@ def test_breaking_an_application_that_new_machines_need_is_an_error(needed: Mani
     assert ("build", "error") in rules(plan)
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_hosts_that_were_already_broken_are_only_a_warning(tmp_path: Path) -> None:
     hosts = {"web/a.yaml": "apiVersion: metal3.io/v1alpha1\nkind: BareMetalHost\nmetadata: {name: a}\n"}
     assert rules(of_files(compare(tmp_path, TREE | hosts | BROKEN, BUMP))) == [("build", "warning")]

@@ -54,12 +54,14 @@ def test_misspelt_template_reference_makes_the_plan_infeasible(
     assert (found.exit, [each.rule for each in found.insights]) == (3, ["missing-template"])
 
 
+@pytest.mark.deep
 def test_verify_reports_a_misspelt_template_reference_in_sarif(tmp_path: Path) -> None:
     written(committed(written(tmp_path, INSIDE)), pointed("workers"))
     (run,) = json.loads(render_report(report(tmp_path), ReportFormat.SARIF))["runs"]
     assert [each["ruleId"] for each in run["results"] if each["level"] == "error"] == ["missing-template"]
 
 
+@pytest.mark.deep
 def test_missing_template_names_the_correction_before_the_waiver(tmp_path: Path) -> None:
     [missing] = of_files(compare(tmp_path, INSIDE, pointed("workers"))).insights
     assert "list its file in the kustomization, if there is one; or to waive it" in missing.cause
@@ -75,6 +77,7 @@ def test_template_that_is_managed_outside_the_repository_is_reported_as_not_chec
     )
 
 
+@pytest.mark.deep
 def test_references_that_cannot_be_checked_share_one_warning(tmp_path: Path) -> None:
     found = of_files(compare(tmp_path, OUTSIDE, {"lab/all.yaml": POOLS.replace("homelab-v1", "homelab-v2")}))
     (warning,) = [each for each in found.insights if each.rule == "reference"]
@@ -82,6 +85,7 @@ def test_references_that_cannot_be_checked_share_one_warning(tmp_path: Path) -> 
     assert "MetalMachineTemplate default/homelab" in warning.cause
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("after", [{"lab/all.yaml": POOLS}, pointed("workers")], ids=["same", "renamed"])
 def test_plan_does_not_report_a_machine_template_that_was_never_in_the_repository_as_missing(
     after: Manifests, tmp_path: Path
@@ -110,6 +114,7 @@ def test_plan_reports_an_error_if_a_commit_removes_a_template_that_is_still_in_u
     assert errors(compare(tmp_path, INSIDE, {"lab/template.yaml": ""})) == {"missing-template"}
 
 
+@pytest.mark.deep
 def test_plan_reports_an_existing_typo_in_a_template_name_only_if_the_commit_triggers_a_rollout(
     tmp_path: Path,
 ) -> None:

@@ -106,6 +106,7 @@ def test_only_the_hosts_that_a_pool_selects_count(first: str, last: str, code: i
     assert ("can hold 5 of the 6 machines" in found.insights[0].cause) == bool(code)
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("operator", "limit", "spare", "code"),
     [("gt", "8", "8", 3), ("Lt", "32", "32", 3), ("gt", "8", "9", 0), ("near", "8", "4", 0)],
@@ -125,6 +126,7 @@ def test_new_label_that_leaves_too_few_hosts_is_a_warning(others: int, expected:
     assert (found.exit, levels(found, "teardown")) == (0, expected)
 
 
+@pytest.mark.deep
 def test_pool_that_argo_cd_leaves_in_spite_of_pruning_has_the_reason(tmp_path: Path) -> None:
     assert "has an owner" in of_files(commit(tmp_path, RENAMED, by=ARGO)).clusters[0].removals[0].why
 
@@ -166,6 +168,7 @@ def test_rollout_onto_a_named_server_gets_a_warning_about_its_wipe(field, expect
     assert [str(finding.severity) for finding in report(tmp_path).findings if finding.rule == "reference"] == expected
 
 
+@pytest.mark.deep
 def test_old_fault_counts_only_for_the_pool_that_has_it(tmp_path: Path) -> None:
     faulty = CLUSTER.replace("machine: {install:", "machin: {install:")  # in the template of the workers
     assert of_files(commit(tmp_path / "a", newer("workers", "v1.36.0", faulty)["lab/all.yaml"], faulty)).exit == 3
@@ -178,6 +181,7 @@ def test_commit_that_breaks_the_order_of_sync_waves_is_still_refused(tmp_path: P
     assert "error" in levels(of_files(commit(tmp_path, after, by=ARGO)), "waves")
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(
     ("pool", "strategy", "said", "not_said"),
     [

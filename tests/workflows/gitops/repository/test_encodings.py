@@ -20,7 +20,7 @@ TREE = {
 }
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize(("mark", "newline"), [("", "\r\n"), ("\ufeff", "\n"), ("\ufeff", "\r\n")])
 def test_crlf_and_byte_order_mark_do_not_change_findings(mark: str, newline: str, tmp_path: Path) -> None:
     expected = report(committed(written(tmp_path, TREE))).findings

@@ -38,7 +38,7 @@ def test_a_file_of_your_own_is_still_opened() -> None:
     assert {each.split()[-1] for each in commands({"lab/all.yaml": SURGING, "rollout.yaml": ""})} == {"lab/all.yaml"}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_plan_suggests_the_config_file_too() -> None:
     committed(written(Path(), KUSTOMIZED | {"lab/all.yaml": GENERATED_HEADER + CLUSTER, "rollout.yaml": ""}))
     written(Path(), newer("cp", text=GENERATED_HEADER + SURGING))

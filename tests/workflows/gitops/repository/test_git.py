@@ -35,7 +35,7 @@ def parted(tmp_path: Path) -> Path:
     return tree
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_later_commits_on_the_base_branch_do_not_count_as_changes(parted: Path) -> None:
     assert said(parted, base_revision="main") == set()
     written(parted, {"lab/all.yaml": newer("storage", newer("workers"))})
@@ -180,7 +180,7 @@ def test_verify_exits_2_if_the_since_option_is_not_a_commit(parted: Path, monkey
         assert "Next:\n      git " in result.stderr, name
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_verify_suggests_setting_git_safe_directory_if_another_user_owns_the_repository(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -197,7 +197,7 @@ def test_verify_suggests_setting_git_safe_directory_if_another_user_owns_the_rep
     assert run(tree, monkeypatch, "--since", "HEAD").exit_code == 0
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The suggested `git diff` must not include changes made on the base branch."""
     written(parted, {"lab/all.yaml": OTHER_DISK})
@@ -209,7 +209,7 @@ def test_suggested_diff_command_shows_the_offending_change(parted: Path, monkeyp
     ]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 @pytest.mark.parametrize("since", ["origin/main", "origin/main~0"])
 def test_suggested_fetch_brings_base_commit_into_single_branch_clone(since: str, tmp_path: Path) -> None:
     origin = committed(written(tmp_path / "origin", KUSTOMIZED))
