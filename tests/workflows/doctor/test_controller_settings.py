@@ -116,7 +116,7 @@ def test_doctor_reports_unknown_if_controller_config_is_unreadable(
         assert [result for result, _ in check(run, cluster, folder, name)] == ["unknown"]
 
 
-@pytest.mark.deep
+@pytest.mark.thorough
 def test_doctor_reports_applied_argo_objects_that_lack_the_configured_controller_instance_id(
     run: Run, cluster: Installation, folder: Path
 ) -> None:

@@ -137,7 +137,6 @@ def test_doctor_fails_until_an_override_has_expired(doctor: Run, cluster: Instal
     assert doctor().exit_code == code
 
 
-@pytest.mark.deep
 def test_doctor_flags_leftover_policy_binding_in_watch_mode(doctor: Run, cluster: Installation, folder: Path) -> None:
     site = folder / "rollout.yaml"
     site.write_text(site.read_text().replace("enforce: true", "enforce: false"))

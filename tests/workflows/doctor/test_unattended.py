@@ -189,7 +189,6 @@ def test_doctor_says_what_stays_unreported_without_a_ping(doctor, cluster, folde
     assert unreported in " ".join(doctor().stdout.split())
 
 
-@pytest.mark.deep
 def test_doctor_reports_a_suspended_left_over_or_missing_backstop(doctor, cluster, folder):
     cluster.the("CronWorkflow", "")["spec"]["suspend"] = True
     assert "argo cron resume" in problems(doctor, "backstop")[1][0]

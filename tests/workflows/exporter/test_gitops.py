@@ -294,7 +294,7 @@ def test_export_asks_the_user_to_add_the_secret_generator_to_the_kustomization_o
     assert todo.add == {"generators": ["capi-rollout-secret-generator.yaml"]}
 
 
-@pytest.mark.deep
+@pytest.mark.thorough
 def test_export_with_image_follows_a_new_image_name_unless_the_user_replaces_the_old_one(
     site: Site, tmp_path: Path
 ) -> None:

@@ -164,10 +164,9 @@ def without_binding(cluster):
     cluster.simulation.admission.has_binding = False
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("edit", "failed"),
-    [(None, set()), (without_binding, {"gate"}), (release("0.5.12"), {"gate"})],
+    [(None, set()), (without_binding, {"gate"}), pytest.param(release("0.5.12"), {"gate"}, marks=pytest.mark.deep)],
 )
 def test_drill_from_python_has_the_rows_of_the_command(run, installed, monkeypatch, edit, failed):
     cluster = installed("talos")

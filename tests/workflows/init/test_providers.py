@@ -81,10 +81,9 @@ def test_doctor_checks_that_the_gate_covers_machine_deletions_by_the_control_pla
     assert max(results(run, "gate-provider"), key=["good", "unknown", "bad"].index) == expected
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     "configured",
-    ["talos", "kubeadm", "other"],
+    ["talos", pytest.param("kubeadm", marks=pytest.mark.deep), pytest.param("other", marks=pytest.mark.deep)],
 )
 def test_doctor_fails_if_configured_control_plane_provider_differs_from_the_installed_one(
     run: Run, community: Installation, folder: Path, configured: str

@@ -25,13 +25,12 @@ def test_flag_reaches_runs_drills_and_the_users_own_steps(install, cluster):
     assert Workflow(name="mine", **pod_settings(site)).to_dict()["spec"]["imagePullSecrets"] == SECRETS
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("namespace", "kind", "warns"),
     [
-        ("argo", "kubernetes.io/dockerconfigjson", False),
+        pytest.param("argo", "kubernetes.io/dockerconfigjson", False, marks=pytest.mark.deep),
         ("argo", "Opaque", True),
-        ("default", "kubernetes.io/dockerconfigjson", True),
+        pytest.param("default", "kubernetes.io/dockerconfigjson", True, marks=pytest.mark.deep),
     ],
 )
 def test_unusable_secret_is_reported_before_the_question(install, cluster, namespace, kind, warns):

@@ -322,7 +322,7 @@ def manual(repository: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     return tmp_path / "manual.py"
 
 
-@pytest.mark.deep
+@pytest.mark.thorough
 def test_python_blocks_of_the_manual_run_as_written(manual: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(FakeApi()) as api:
         api.course = [DONE]

@@ -102,10 +102,9 @@ def listed(run, word):
     return [entry for entry in run.not_simulated if word in entry]
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize(
     ("victims", "is_lost"),
-    [(["lab-cp-3"], False), (["lab-cp-2", "lab-cp-3"], True)],
+    [pytest.param(["lab-cp-3"], False, marks=pytest.mark.deep), (["lab-cp-2", "lab-cp-3"], True)],
 )
 def test_lost_quorum_is_listed_because_the_simulated_cluster_keeps_working(site, victims, is_lost):
     run = simulate(site(), faults=[Fault.power_off(name, at="1m") for name in victims], **ONE)
@@ -444,7 +443,6 @@ def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):
     assert len(run.replaced) == 3
 
 
-@pytest.mark.deep
 @pytest.mark.parametrize("provider", ["kubeadm", "talos-community"])
 def test_other_providers_roll_out_in_the_worker_order(site, provider):
     config = site({"workerOrder": ["b", "a"]}, controlPlaneProvider=provider, hooks={"afterMachine": [hook("a")]})

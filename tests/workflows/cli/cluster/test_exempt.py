@@ -152,7 +152,6 @@ def test_doctor_accepts_unsupported_provider_version_if_the_control_plane_is_exe
     assert list(problems(run)) == ["connection", "undrained", "notify", "backstop"]
 
 
-@pytest.mark.deep
 @pytest.mark.usefixtures("installed")
 def test_doctor_warns_about_exemption_for_nonexistent_machine_deployment(run: Run, folder: Path) -> None:
     write_site(folder, machineDeployments=["homelab-workers", "homelab-worker"], controlPlane=True)
