@@ -47,7 +47,7 @@ from workflows.init.image import parse_image_reference
 from workflows.manifests.admission import objects
 from workflows.site import load
 
-pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(3600)]  # the other scenarios slow it down
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.timeout(4500)]  # the other scenarios slow it down
 
 VARIABLES, PIPX, FIND_PLATFORMS, _BUILD_IMAGE = commands("1. Build the CLI and the image")
 (INSTALL,) = commands("2. Install")
