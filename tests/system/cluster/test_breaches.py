@@ -13,7 +13,7 @@ from tests.system.cluster.support.labs import roll_and_submit
 from tests.system.cluster.support.management import HOOK, LabFailed, Management, Run, wait_for, wait_for_lab
 from tests.system.cluster.support.recording import Recording, is_ready, recording
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def hold(management: Management, lab: str, scope: str) -> None:
@@ -35,7 +35,6 @@ def handover(management: Management, lab: str) -> tuple[Run, Recording, str]:
         return run.ended(), seen, run.last_log("control-plane")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(handover)
 def test_run_succeeds_if_a_control_plane_machine_is_deleted_while_the_new_one_is_still_starting(
     played: tuple[Run, Recording, str],
@@ -120,7 +119,6 @@ def no_grace(management: Management, lab: str) -> Breach:
     return breach(management, run, "control-plane")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(no_grace)
 def test_deleting_one_machine_while_another_is_starting_fails_a_run_that_has_no_grace_period(played: Breach) -> None:
     told(played, "[G2]")
@@ -193,7 +191,6 @@ def second_fails(management: Management, lab: str) -> Breach:
     return second_down(management, lab, lambda second: annotate(management, second, node="not-ready"))
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(second_fails)
 def test_second_not_ready_worker_fails_the_run_with_budget_rule_g2(played: Breach) -> None:
     told(played, "[G2]")
@@ -204,7 +201,6 @@ def second_deleted(management: Management, lab: str) -> Breach:
     return second_down(management, lab, lambda second: management.kubectl("delete", "machine", second, "--wait=false"))
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(second_deleted)
 def test_manually_deleted_second_worker_fails_the_run_with_budget_rule_g1(played: Breach) -> None:
     told(played, "[G1]")

@@ -33,7 +33,9 @@ from tests.system.cluster.support.credentials import talosconfig
 from tests.system.cluster.support.homelab import Host, homelab, hosts_of_machines, reboot_log, servers
 from tests.system.cluster.support.interrupted import (
     assert_commit_stays_stopped,
+    assert_stays_stopped,
     commit_and_trigger,
+    finish_only_that_machine,
     revert_a_bad_release,
     stop_a_rollout,
     submit,
@@ -59,7 +61,6 @@ DOCTOR, *DELETE_EXTRA_MACHINE, SUBMIT_PENDING = filter(None, commands("A pending
 OURS = "serviceaccounts,secrets,configmaps,roles,rolebindings,leases,workflows,workflowtemplates,rolloutpermits"
 OURS += ",clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings"
 WORKERS = (WEB, "worker-2", "worker-3", "worker-4")
-HOMELAB = {CP: 3} | dict.fromkeys(WORKERS, 1)
 HANDWRITTEN = """\
 image: {image}
 clusters:
@@ -120,14 +121,20 @@ def inventory(management: Management, namespace: str, workload: Path) -> set[str
     return found | {*management.kubectl(f"--kubeconfig={workload}", "get", kinds, "-A", "-o", "name").split()}
 
 
-@pytest.mark.parametrize("power", ["steady", pytest.param("power_cut", marks=pytest.mark.deep)])
-def test_after_a_bad_release_and_a_stop_one_commit_replaces_seven_machines_without_a_bmc(
-    management: Management, user: User, tmp_path_factory: pytest.TempPathFactory, power: str
+@pytest.mark.parametrize(
+    "is_long", [pytest.param(False, id="five_machines"), pytest.param(True, id="power_cut", marks=pytest.mark.deep)]
+)
+def test_after_a_bad_release_and_a_stop_one_commit_replaces_every_machine_without_a_bmc(
+    management: Management, user: User, tmp_path_factory: pytest.TempPathFactory, is_long: bool
 ) -> None:
+    """The long variant has seven machines, tests the stop in more states, and adds a power cut."""
+    workers = WORKERS if is_long else WORKERS[:2]
+    pools = {CP: 3} | dict.fromkeys(workers, 1)
+
     def play() -> None:
         folder = tmp_path_factory.mktemp("homelab")
         with ExitStack() as stack:
-            namespace, workload = stack.enter_context(homelab(management, HOMELAB, folder / "workload"))
+            namespace, workload = stack.enter_context(homelab(management, pools, folder / "workload"))
             bus_namespace = stack.enter_context(another_namespace(management, f"{namespace}-events"))
             nats = stack.enter_context(private_bus(management, bus_namespace, folder))
             judge = stack.enter_context(judging(management.api, namespace, CLUSTER))
@@ -151,19 +158,25 @@ def test_after_a_bad_release_and_a_stop_one_commit_replaces_seven_machines_witho
             lab.assert_held(5)
             assert "outdated" in user.shell("capi-rollout uninstall --yes", gitops, code=3).stderr
 
-            stop_a_rollout(user.shell, lab, bus_namespace)
+            stop_a_rollout(user.shell, lab)
+            if is_long:
+                assert_stays_stopped(lab, bus_namespace)
+            finish_only_that_machine(user.shell, lab)
+            assert_stays_stopped(lab, bus_namespace)  # now only the stop holds the next machine
+            assert "stopped" in user.shell("capi-rollout status", gitops).stdout
             hosts |= hosts_of_machines(lab)
 
-            assert_commit_stays_stopped(lab, 2, CP)
+            if is_long:
+                assert_commit_stays_stopped(lab, 2, CP)
             assert_commit_stays_stopped(lab, 0, WEB, CP)
-            start = submit_and_cut_power if power == "power_cut" else submit
+            start = submit_and_cut_power if is_long else submit
             lab.finish(start(user.shell, lab))
             assert lab.available(CP, 0) == 3
             hosts |= hosts_of_machines(lab)
 
-            with periodic_resync(lab, *WORKERS):
-                follow(user, lab, commit_and_trigger(lab, 3, *WORKERS, CP))
-            assert_replaced_one_by_one(lab, hosts, HOMELAB, 3)
+            with periodic_resync(lab, *workers):
+                follow(user, lab, commit_and_trigger(lab, 3, *workers, CP))
+            assert_replaced_one_by_one(lab, hosts, pools, 3)
 
             user.shell("capi-rollout uninstall --yes", gitops)
             assert inventory(management, namespace, workload) == before | {"secret/capi-rollout-talos"}

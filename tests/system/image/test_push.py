@@ -66,7 +66,7 @@ def test_two_pushes_of_same_source_have_same_digest(address: str, capsys: pytest
     assert lower[0][0] != lower[1][0]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_arch_option_builds_single_architecture(capsys: pytest.CaptureFixture[str]) -> None:
     assert command.main(["--arch", "arm64"]) == 0
     archive, digest = capsys.readouterr().out.split()

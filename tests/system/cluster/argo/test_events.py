@@ -29,7 +29,7 @@ from tests.system.cluster.support.trigger import (
     strategy,
 )
 
-pytestmark = pytest.mark.cluster("events")
+pytestmark = [pytest.mark.cluster("events"), pytest.mark.deep]
 
 CP, WORKERS = f"{NAME}-cp", f"{NAME}-workers"
 PROBE = "probe-cp"
@@ -119,7 +119,6 @@ def test_status_updates_start_no_run(probe: Trigger) -> None:
     assert probe.runs(PROBE) == sorted([*before, run.name])
 
 
-@pytest.mark.deep
 def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger) -> None:
     before, published = probe.runs(), bus()[0]
     old = {pod["metadata"]["name"] for pod in probe.pods("eventsource")}
@@ -132,7 +131,6 @@ def test_events_replayed_by_a_restarted_event_source_start_no_run(probe: Trigger
     assert probe.runs() == sorted([*before, run.name])
 
 
-@pytest.mark.deep
 def test_periodic_resync_starts_a_run_for_a_change_that_the_sensor_missed(probe: Trigger) -> None:
     pinned(probe)
     probe.apply("cron-workflow-capi-rollout.yaml")
@@ -172,7 +170,6 @@ def arguments(run: Run) -> dict[str, str]:
     return {row["name"]: row["value"] for row in run.workflow()["spec"]["arguments"]["parameters"]}
 
 
-@pytest.mark.deep
 def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_one(probe: Trigger) -> None:
     before = probe.runs()
     old = probe.control_plane(PROBE)["metadata"]["uid"]
@@ -190,7 +187,7 @@ def test_deleting_a_control_plane_starts_no_run_and_recreating_it_starts_a_new_o
     assert probe.runs() == sorted([*before, first.name, second.name])
 
 
-@pytest.mark.parametrize("many", [2, pytest.param(20, marks=pytest.mark.deep)])
+@pytest.mark.parametrize("many", [2, 20])
 def test_burst_of_spec_changes_starts_runs_that_never_overlap(booted: Trigger, many: int) -> None:
     before = booted.runs(CP)
     first = booted.control_plane(CP)["metadata"]["generation"]
@@ -219,7 +216,6 @@ def finished(run: Run) -> str:
     return str(max(node["finishedAt"] for node in run.nodes("report")))
 
 
-@pytest.mark.deep
 def test_workers_only_change_starts_no_run(booted: Trigger) -> None:
     before = booted.runs(CP)
     change = {"spec": {"template": {"spec": {"version": "v1.35.1"}}}}
@@ -258,7 +254,6 @@ def commit_to_both(trigger: Trigger) -> tuple[str, Run, list[str]]:
         return version, trigger.run(CP).ended(600), before
 
 
-@pytest.mark.deep
 def test_commit_to_both_pools_starts_one_run_that_handles_the_control_plane_first(booted: Trigger) -> None:
     version, run, before = played_well(lambda: commit_to_both(booted))
 

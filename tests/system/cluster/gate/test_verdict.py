@@ -85,6 +85,15 @@ def test_repeated_events_of_one_in_place_update_count_as_a_single_removal() -> N
 
 
 @pytest.mark.thorough
+def test_verdict_continues_with_later_events_and_leaves_the_earlier_one_unchanged() -> None:
+    earlier = replay(gate(FOR_SET), machine_set(1, 2))
+    for _ in range(2):
+        later = earlier.after([Event(3, 0, V_LEAVES), Event(2, 0, W_LEAVES)])
+        assert [(each.machine, each.authority) for each in later.departures] == [("w", "permit"), ("v", None)]
+        assert (later.revision, later.most_down) == (3, 2)
+    assert (earlier.revision, earlier.departures, earlier.most_down) == (1, [], 0)
+
+
 def test_helper_that_detects_rollout_violations_does_not_import_the_code_under_test() -> None:
     code = "import sys, tests.system.cluster.gate.support.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[4])

@@ -7,12 +7,13 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-import yaml
 from kubernetes import config
 from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient, Resource
 from urllib3 import HTTPResponse
 from urllib3.exceptions import HTTPError
+
+from tests.support import libyaml
 
 Object = dict[str, Any]
 
@@ -37,6 +38,14 @@ class Api:
     def listing(self, kind: str, namespace: str, labels: str) -> Object:
         """Return the List object, including the resourceVersion from which a watch can continue."""
         return self._ask("get", kind, namespace=namespace, label_selector=labels)
+
+    def labels(self, kind: str, name: str, namespace: str) -> dict[str, str]:
+        """Return the labels of an object. The server answers this list from its cache, and sends only metadata."""
+        accept = {"Accept": "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"}
+        named = {"namespace": namespace, "field_selector": f"metadata.name={name}"}
+        found = self._ask("get", kind, **named, header_params=accept)["items"]
+        assert found, f"no {kind} {name} in {namespace}"
+        return found[0]["metadata"].get("labels", {})
 
     def create(self, kind: str, body: Object, namespace: str) -> Object:
         return self._ask("create", kind, body=body, namespace=namespace)
@@ -75,7 +84,7 @@ class Api:
 
     def apply(self, manifest: str) -> None:
         """Apply the manifest server-side, forcing ownership of every field and rejecting unknown fields."""
-        for document in yaml.safe_load_all(manifest):
+        for document in libyaml.load_all(manifest):
             for one in document.get("items", [document]):
                 resource = self._client.resources.get(api_version=one["apiVersion"], kind=one["kind"])
                 strict = [("fieldValidation", "Strict")]

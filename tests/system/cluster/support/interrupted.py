@@ -93,33 +93,33 @@ def first_deletion(lab: Lab, start: Callable[[], Run]) -> Iterator[Run]:
             lab.annotate("machines", machine, DELETION_HOOK, None)
 
 
-def stop_a_rollout(shell: Shell, lab: Lab, bus_namespace: str) -> None:
-    """Stop a rollout of the control plane at its first machine, and later finish only that machine."""
-    folder, departed, reboots = lab.site.parent, len(lab.seen.departures), rebooted(lab)
+def stop_a_rollout(shell: Shell, lab: Lab) -> None:
+    """Stop a rollout of the control plane at its first machine, whose host is then freed but not rebooted."""
+    departed, reboots = len(lab.seen.departures), rebooted(lab)
     with first_deletion(lab, lambda: commit_and_trigger(lab, 1, CP)) as run:
-        shell("capi-rollout stop", folder)
+        shell("capi-rollout stop", lab.site.parent)
         assert run.ended().phase == "Failed"
     (departure,) = lab.seen.departures[departed:]
     wait_for("the end of the deletion", lambda: departure.machine not in lab.machines(CP))
-    assert_stays_stopped(lab, bus_namespace)
     assert rebooted(lab) == reboots
+
+
+def finish_only_that_machine(shell: Shell, lab: Lab) -> None:
+    folder, departures, reboots = lab.site.parent, [*lab.seen.departures], rebooted(lab)
     assert "--after-machine" in shell("capi-rollout explain", folder).stdout
 
     earlier = run_names(lab)
     shell("capi-rollout stop --after-machine", folder)
     (name,) = run_names(lab) - earlier
     assert Run(lab.management, name, lab.namespace).ended().phase == "Failed"  # two machines remain
-    assert sorted(rebooted(lab)) == sorted([*reboots, departure.machine])
+    assert sorted(rebooted(lab)) == sorted([*reboots, departures[-1].machine])
     assert (lab.available(CP, 1), lab.available(CP, 0)) == (1, 2)
-
-    assert_stays_stopped(lab, bus_namespace)  # now only the stop holds the next machine
-    assert "stopped" in shell("capi-rollout status", folder).stdout
-    assert [gone.machine for gone in lab.seen.departures[departed:]] == [departure.machine]
+    assert lab.seen.departures == departures
 
 
 def assert_stays_stopped(lab: Lab, bus_namespace: str) -> None:
     """Delete the Workflows as their TTL does. Neither the backstop nor a repeated event may then roll anything."""
-    grants = len(lab.seen.grants)
+    before = len(lab.seen.grants), len(lab.seen.departures), rebooted(lab)
     lab.kubectl("delete", "workflows", "-l", OF_RUNS, "--cascade=foreground")
     print(pass_of_the_backstop(lab.management, lab.namespace))
     assert run_names(lab) == set()
@@ -128,7 +128,7 @@ def assert_stays_stopped(lab: Lab, bus_namespace: str) -> None:
     repeated = triggered_run(lab).ended()
     print(lab.log(repeated))
     assert repeated.output("preflight", "decision") == "superseded"
-    assert len(lab.seen.grants) == grants
+    assert (len(lab.seen.grants), len(lab.seen.departures), rebooted(lab)) == before
 
 
 def assert_commit_stays_stopped(lab: Lab, revision: int, *pools: str) -> None:

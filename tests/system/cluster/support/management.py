@@ -24,6 +24,7 @@ TALOS_LAB = ("--node-ready", "0s", "--reboot", "15s", "--boot", "3s")
 """The flags that set the Node-ready, reboot and boot times in talos-lab, the fake Talos provider used in tests."""
 ROOT = Path(__file__).resolve().parents[4]
 SITE = Path(__file__).parents[1] / "rollout.yaml"
+PHASE_LABEL = "workflows.argoproj.io/phase"
 LONGEST = 900
 """The timeout for a subprocess, in seconds; anything slower is considered hung."""
 BUSY = 2
@@ -172,7 +173,8 @@ class Run:
 
     @property
     def phase(self) -> str:
-        return str(self.workflow().get("status", {}).get("phase", ""))
+        """The phase, from the label that Argo writes with it. Tests poll this, and a whole Workflow has 100 kB."""
+        return self.management.api.labels("workflow", self.name, self.namespace).get(PHASE_LABEL, "")
 
     @property
     def message(self) -> str:

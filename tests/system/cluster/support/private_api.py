@@ -1,11 +1,13 @@
 """A private etcd and kube-apiserver without controllers, for CRDs that must not reach the test cluster."""
 
+import os
 import socket
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from ci.cluster.processes import GO_RUNTIME
 from ci.cluster.settings import BIN, HERE
 from tests.system.cluster.support.management import wait_for
 
@@ -61,7 +63,7 @@ def _free_ports(count: int) -> list[int]:
 @contextmanager
 def _running(program: str, flags: str, folder: Path) -> Iterator[subprocess.Popen[bytes]]:
     with (folder / f"{program}.log").open("wb") as log:
-        process = subprocess.Popen([BIN / program, *flags.split()], stdout=log, stderr=log)
+        process = subprocess.Popen([BIN / program, *flags.split()], stdout=log, stderr=log, env=os.environ | GO_RUNTIME)
     try:
         yield process
     finally:

@@ -4,6 +4,7 @@ import json
 import re
 import time
 import warnings
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -71,9 +72,11 @@ def assert_as_simulated(lab: Lab, run: Run, simulated: SimulatedRun, earlier_dep
     assert [shape(call) for call in calls(lab, run)] == [shape(call.values) for call in simulated.hook_calls]
 
 
-def simulation(site: Path, failing: str = "") -> SimulatedRun:
+def simulation(site: Path, failing: str = "", after_passes: int = 0) -> SimulatedRun:
+    passes = count()
+
     def note(phase: str, machine: str) -> str:
-        if phase == failing:
+        if phase == failing and next(passes) >= after_passes:
             raise SystemExit(7)
         return machine
 
@@ -81,6 +84,24 @@ def simulation(site: Path, failing: str = "") -> SimulatedRun:
         return simulate(site, CLUSTER, {"scope": "workers"}, pools={CP: 1, WEB: 1, DB: 1}, hooks={"note": note})
 
 
+def test_hooks_surround_a_machine_and_a_failed_one_keeps_the_next_as_simulated(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 1, DB: 1}, settings=hooks())
+    lab.commit(1, WEB, DB)
+    run = lab.submit("workers")
+    (departure,) = lab.until(run, "a departure", lambda: lab.seen.departures, 300)
+    direct(lab, beforeMachine="fail")
+    lab.finish(run, 3, "hook")
+    lab.assert_held(5)
+
+    assert (lab.seen.departures, lab.seen.violations()) == ([departure], [])
+    _, before, after, *_ = calls(lab, run)
+    assert before["at"] < departure.at + time.time() - time.monotonic() < after["at"]
+    assert (before["machine"], after["machine"]) == (departure.machine, departure.machine)
+    assert (after["prepared"], after["permitAccess"]) == (f"{departure.machine} {AWKWARD}", 403)
+    assert_as_simulated(lab, run, simulation(lab.site, failing="beforeMachine", after_passes=1))
+
+
+@pytest.mark.deep
 def test_hooks_surround_each_machine_and_stop_the_run_as_simulated(new_lab: NewLab) -> None:
     """With a check that has a `stableFor`, as a storage step has."""
     objects = {"cluster": "management", "apiVersion": "cluster.x-k8s.io/v1beta2", "kind": "Cluster"}

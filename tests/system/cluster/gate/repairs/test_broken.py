@@ -29,9 +29,15 @@ def assert_recovered(lab: Lab, pool: str, revision: int, broken: str) -> None:
     assert len(lab.seen.departures) == (4 if revision else 2)
 
 
-@pytest.mark.parametrize(
-    "revision", [pytest.param(0, id="revert"), pytest.param(2, id="roll-forward", marks=pytest.mark.deep)]
-)
+def test_worker_that_never_becomes_ready_stops_the_rollout(new_lab: NewLab) -> None:
+    lab = new_lab({CP: 1, WEB: 2})
+    roll_out_a_broken_change(lab, WEB)
+    assert lab.seen.violations() == []
+    assert lab.available(WEB, 0) == 1
+
+
+@pytest.mark.deep
+@RECOVERIES
 def test_bad_worker_commit_breaks_only_one_machine_and_a_later_commit_repairs_it(
     new_lab: NewLab, revision: int
 ) -> None:

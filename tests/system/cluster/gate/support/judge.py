@@ -37,10 +37,13 @@ class Judge:
         removals.
         """
         assert self._closed.is_set() or all(thread.is_alive() for thread in self._threads), "a watch has crashed"
+        count, verdict = self._replayed
         events = list(self._events)
-        if self._replayed[0] != len(events):
-            self._replayed = len(events), Verdict(self._initial, events)
-        return self._replayed[1]
+        if new := events[count:]:
+            is_in_order = all(event.revision >= verdict.revision for event in new)  # one watch can lag behind another
+            verdict = verdict.after(new) if is_in_order else Verdict(self._initial, events)
+            self._replayed = len(events), verdict
+        return verdict
 
     def states(self) -> Iterator[Verdict]:
         """Yield the verdict at the start, and after each watch event."""

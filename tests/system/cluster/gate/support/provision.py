@@ -11,6 +11,7 @@ import yaml
 
 from guards.kube.lease.annotations import LAST_COPIES_KEY
 from guards.shared.naming import lease_name
+from tests.support import libyaml
 from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.judge import KINDS, UNGATED, judging
@@ -114,12 +115,13 @@ def apply_export(management: Management, site: Path, *, with_crd: bool = True) -
     overlay = site.parent / "overlay/management"
     management.apply(management.built(overlay / "argo-workflows"))
     built = management.run("kustomize", "build", str(overlay / "capi-rollout")).stdout
-    exported = {each["kind"]: each for each in yaml.safe_load_all(built)}
+    objects = list(libyaml.load_all(built))
+    exported = {each["kind"]: each for each in objects}
     if with_crd and (crd := exported.get("CustomResourceDefinition")):
         management.apply(json.dumps(crd))
         management.kubectl("wait", "--for=condition=Established", f"crd/{crd['metadata']['name']}")
-    others = (each for each in yaml.safe_load_all(built) if each["kind"] != "CustomResourceDefinition")
-    management.apply(yaml.safe_dump_all(others))
+    others = [each for each in objects if each["kind"] != "CustomResourceDefinition"]
+    management.apply(json.dumps({"items": others}, ensure_ascii=False))
     return exported
 
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from copy import deepcopy
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
@@ -98,8 +99,15 @@ class Verdict:
         self.most_down = self.down
         self.most_machines = self.sizes.copy()
         self.most_outstanding = len(self.outstanding)
-        for event in sorted(events, key=lambda event: event.revision):
-            self._take(event)
+        self.revision = 0
+        """That of the latest event."""
+        self._replay(events)
+
+    def after(self, events: Iterable[Event]) -> Verdict:
+        """Return the verdict after further events, none of which may be older than `revision`."""
+        later = deepcopy(self, {id(body): body for body in self.objects.values()})  # the bodies never change
+        later._replay(events)
+        return later
 
     @property
     def machines(self) -> list[Object]:
@@ -148,6 +156,11 @@ class Verdict:
         if target["kind"] == "Machine":
             return not is_leaving(target)
         return permit["generation"] == target["metadata"]["generation"]
+
+    def _replay(self, events: Iterable[Event]) -> None:
+        for event in sorted(events, key=lambda event: event.revision):
+            self._take(event)
+            self.revision = event.revision
 
     def _take(self, event: Event) -> None:
         new, uid = event.body, event.body["metadata"]["uid"]
