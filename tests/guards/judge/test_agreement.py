@@ -212,8 +212,8 @@ def disagreements(commit: Commit, folder: Path, talosctl: Path, fired: set[tuple
     return wrong
 
 
-@pytest.mark.thorough
-@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.deep)])
+@pytest.mark.deep
+@pytest.mark.parametrize("seed", [0, 1])
 def test_no_command_accepts_what_another_rejects(
     seed: int, tmp_path: Path, talosctl: Path, fired: set[tuple[str, str]]
 ) -> None:

@@ -95,6 +95,7 @@ def homelab() -> Iterator[Homelab]:
         yield installed
 
 
+@pytest.mark.deep
 def test_runbook_shows_what_explain_prints_for_a_successor_that_stays_down(homelab: Homelab) -> None:
     homelab.git.commit(POOL, bad=(POOL, "never-ready"))
     homelab.cluster.advance(5)

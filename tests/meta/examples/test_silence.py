@@ -69,11 +69,13 @@ def test_hook_silences_the_alerts_of_one_node_until_its_machine_is_replaced(url:
         assert silenced(url) == set()
 
 
+@pytest.mark.deep
 def test_cluster_label_limits_the_silence_to_this_cluster(url: str) -> None:
     call(create, url=f"{url}/", node="w1.lab", cluster_label="cluster")
     assert silenced(url) == {"ours"}
 
 
+@pytest.mark.deep
 def test_second_hook_run_extends_the_existing_alertmanager_silence(url: str) -> None:
     first = call(create, url=url, node="w1.lab", minutes="1")
     (before,) = silences(url)
@@ -83,6 +85,7 @@ def test_second_hook_run_extends_the_existing_alertmanager_silence(url: str) -> 
     assert after["endsAt"] > before["endsAt"]
 
 
+@pytest.mark.deep
 def test_silence_expires_by_itself_and_can_be_recreated(url: str) -> None:
     call(create, url=url, node="w1.lab", minutes="0.05")
     assert "ours" in silenced(url)
@@ -92,6 +95,7 @@ def test_silence_expires_by_itself_and_can_be_recreated(url: str) -> None:
     assert "ours" in silenced(url)
 
 
+@pytest.mark.deep
 def test_hook_creates_no_alertmanager_silence_for_a_machine_without_a_node(url: str) -> None:
     assert call(create, url=url, node="") == ""
     assert silences(url) == []

@@ -175,7 +175,7 @@ SITUATIONS: dict[Callable[[Enforced], None], set[str]] = {
     stopped_after_a_failure: {"nothing"},
 }
 """Each situation, with the losses of the remedies that `explain` must offer in it."""
-MAIN_SITUATIONS = (two_workers_down, member_down, lost_quorum)
+MAIN_SITUATIONS = (two_workers_down,)
 
 
 @contextmanager

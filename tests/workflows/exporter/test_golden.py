@@ -130,7 +130,7 @@ def test_export_deletes_obsolete_generated_files_and_keeps_user_files(
     assert mine.read_text() == "kind: Secret\n"
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_export_output_does_not_depend_on_python_hash_seed(repository: Path) -> None:
     program = (
         "import sys; from pathlib import Path; from workflows import site; from workflows.exporter import overlay; "

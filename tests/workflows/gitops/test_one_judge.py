@@ -117,25 +117,15 @@ def errors(found: Found) -> set[str]:
     return {rule for rule, level in found if level == "error"}
 
 
-ONE_FOR_EACH_RULE = [
-    "upgrade",
-    "three workers less",
-    "downgrade",
-    "kept disks",
-    "short window",
-    "no window",
-    "no approval",
-    "trigger",
-    "exemption",
-]
+MAIN_CASES = ["upgrade", "downgrade"]
 
 
 @pytest.mark.usefixtures("branch")
 @pytest.mark.parametrize(
     "case",
     [
-        *ONE_FOR_EACH_RULE,
-        *(pytest.param(case, marks=pytest.mark.deep) for case in EDITS if case not in ONE_FOR_EACH_RULE),
+        *MAIN_CASES,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in EDITS if case not in MAIN_CASES),
     ],
 )
 def test_both_commands_report_an_edit_alike(case: str) -> None:
@@ -224,6 +214,7 @@ def test_each_refusal_of_the_export_is_a_finding_with_one_next_step() -> None:
         assert each["next"].endswith("rollout.yaml && capi-rollout export")
 
 
+@pytest.mark.deep
 @pytest.mark.usefixtures("branch")
 def test_stale_export_makes_only_the_plan_of_its_own_range_infeasible() -> None:
     EDITS["another window"].apply()

@@ -221,6 +221,7 @@ def test_host_that_is_switched_off_stops_the_rollout(site):
 WINDOW, APPROVAL = {"windows": ["sat 22:00 6h"]}, {"approval": {"beforeWorkers": True}}
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize(("wait", "approve_after"), [(WINDOW, None), (APPROVAL, None), (APPROVAL, "72h")])
 def test_dead_machine_is_replaced_only_once_the_wait_is_over(site, wait, approve_after):
     config = site(hooks={"beforeMachine": [hook("a")]}, **wait)
@@ -232,6 +233,7 @@ def test_dead_machine_is_replaced_only_once_the_wait_is_over(site, wait, approve
     )
 
 
+@pytest.mark.deep
 def test_dead_machine_that_no_run_repairs_holds_it_beyond_the_window(site):
     run = simulate(site(**WINDOW), faults=[Fault.power_off("lab-cp-1", at="10m")], **ONE)
     assert (run.outcome, run.replaced) == ("held", ()), run.log
@@ -443,6 +445,7 @@ def test_machines_go_on_being_wiped_after_a_run_in_watch_mode_has_failed(site):
     assert len(run.replaced) == 3
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("provider", ["kubeadm", "talos-community"])
 def test_other_providers_roll_out_in_the_worker_order(site, provider):
     config = site({"workerOrder": ["b", "a"]}, controlPlaneProvider=provider, hooks={"afterMachine": [hook("a")]})

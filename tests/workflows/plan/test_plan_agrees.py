@@ -74,14 +74,14 @@ def test_plan_and_the_run_agree_on_whether_and_why_a_rollout_cannot_start():
 
 
 HEALTHY = ["patch", "minor", "patch in two commits", "minor in two commits", "template", "revert", "revert a minor"]
-DIAGONAL = [("minor", 1), ("minor in two commits", 2), ("template", 1), ("revert", 1), ("revert a minor", 2)]
+MAIN_CASES = [("minor", 1), ("revert a minor", 2)]
 
 
 @pytest.mark.parametrize(
     ("change", "seed"),
     [
-        *DIAGONAL,
-        *(pytest.param(*case, marks=pytest.mark.deep) for case in product(HEALTHY, (1, 2)) if case not in DIAGONAL),
+        *MAIN_CASES,
+        *(pytest.param(*case, marks=pytest.mark.deep) for case in product(HEALTHY, (1, 2)) if case not in MAIN_CASES),
     ],
 )
 def test_healthy_rollout_succeeds_if_no_preconditions_are_configured(change, seed):

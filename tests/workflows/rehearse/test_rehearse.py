@@ -225,7 +225,7 @@ def test_rehearsal_snapshot_keeps_the_clusters_enforce_mode_and_worker_order(tmp
     assert saved["parameters"] == {}
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_compare_flag_shows_that_enforce_mode_takes_fewer_machines_down_than_watch_mode(run: Run) -> None:
     result = run("rehearse", "slow-nodes", "--compare")
     assert result.exit_code == 0

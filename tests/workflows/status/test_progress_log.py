@@ -33,7 +33,7 @@ def others(text: str) -> list[str]:
     return [line[9:] for line in text.splitlines()[3:-1] if not re.search("  (deleting$|up to date )", line)]
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_healthy_rollout_of_six_machines() -> None:
     output = Watched().submit_and_watch()
     assert (output.exit, others(output.text)) == (0, [])

@@ -270,7 +270,7 @@ def test_waiting_for_a_run_fails_with_exit_code_69_if_argo_server_hangs(
     assert caught.value.exit_code == 69
 
 
-@pytest.mark.thorough
+@pytest.mark.deep
 def test_python_submit_and_wait_work_without_typer_or_rich_and_print_nothing(server: FakeApi) -> None:
     server.course = [DONE]
     code = (

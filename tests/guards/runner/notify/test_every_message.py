@@ -94,6 +94,7 @@ def test_notification_is_sent_again_and_marked_as_a_repeat_if_the_step_was_kille
     assert sorted(mark in each.raw for each in inbox.delivered) == [False] * len(messages) + [True] * len(messages)
 
 
+@pytest.mark.deep
 def test_notification_that_is_sent_again_creates_no_duplicate_alert_in_alertmanager(
     alertmanager: str, tmp_path: Path
 ) -> None:

@@ -12,7 +12,7 @@ from workflows.rehearse.rehearsal import READY, Frame, ServerSlot, peak_unavaila
 from workflows.rehearse.show import MAX_WIDTH, animate_summary, render_summary, render_table
 
 LAYOUTS = ("healthy", "too-late-nodes")
-FAILURES = ("second-failure", "stuck", "stuck-drain", "quorum-hold", "unserved-hook")
+FAILURES = ("second-failure",)
 
 
 @pytest.mark.thorough

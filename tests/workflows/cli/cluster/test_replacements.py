@@ -139,6 +139,7 @@ def test_watch_prints_when_a_machine_replacement_is_waiting_and_when_it_finishes
     )
 
 
+@pytest.mark.deep
 def test_status_warns_of_a_long_failing_health_check_and_offers_to_retry_the_successor(lab: Enforced) -> None:
     fail_after_the_first_machine(lab, 75)
     (insight,) = insights(lab, "check")

@@ -57,6 +57,7 @@ def test_unlisted_file_of_the_gate_is_an_error_of_its_kustomization(exported: Pa
     assert found(selected_paths=frozenset({str(kustomization)})) == [("error", name)]
 
 
+@pytest.mark.deep
 @pytest.mark.parametrize("name", [PERMITS_FILE, POLICY_FILE])
 def test_each_single_object_of_the_gate_is_needed(exported: Path, name: str) -> None:
     path = Path(GATE, name)

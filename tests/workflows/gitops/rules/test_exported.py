@@ -101,6 +101,7 @@ def test_change_of_only_a_pool_fails_until_the_config_says_the_same(path: Path) 
     assert found() == []
 
 
+@pytest.mark.deep
 def test_bump_of_the_config_and_of_one_manifest_is_no_export_of_one_pool() -> None:
     change(CONFIG, *KUBERNETES)
     change(CONTROL_PLANE, *KUBERNETES)
@@ -116,6 +117,7 @@ def test_edited_pool_without_checksums_fails() -> None:
     assert severities() == {"error"}
 
 
+@pytest.mark.deep
 def test_exporting_one_pool_at_a_time_only_warns() -> None:
     change(CONFIG, *KUBERNETES)
     export(CONFIG, ".", only="homelab-control-plane")
@@ -187,14 +189,14 @@ DIFFERENCES: dict[str, Callable[[], object]] = {
         CONFIG, "        install:\n", "        nodeLabels: {cache: off}\n        install:\n"
     ),
 }
-ONE_FOR_EACH_CAUSE = ["window", "missing file", "leftover file", "file of yours", "image pin", "unlisted pool"]
+MAIN_CASES = ["window", "unlisted pool"]
 
 
 @pytest.mark.parametrize(
     "case",
     [
-        *ONE_FOR_EACH_CAUSE,
-        *(pytest.param(case, marks=pytest.mark.deep) for case in DIFFERENCES if case not in ONE_FOR_EACH_CAUSE),
+        *MAIN_CASES,
+        *(pytest.param(case, marks=pytest.mark.deep) for case in DIFFERENCES if case not in MAIN_CASES),
     ],
 )
 def test_fails_wherever_a_check_of_the_export_fails(case: str) -> None:
