@@ -14,7 +14,7 @@ from tests.support.site import only
 from tests.support.storage.cloudnativepg import World, on, serve
 from workflows import Site
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 RULE, DRIVER = "unguarded-volume", "driver.longhorn.io"
 ALL, LOCAL = {"allVolumes": True}, {"localVolumes": True}
@@ -58,6 +58,7 @@ def test_unknown_driver_holds_until_the_printed_line_is_added(world, lab):
     assert lab.grants
 
 
+@pytest.mark.poll_lag(0)
 def test_shortest_config_keeps_the_machine_that_has_the_only_copy_of_a_volume(world, lab):
     """The simulated cluster serves only what the probe of volumes reads, so the run has no other probe."""
     values = Site.model_validate({"image": {"tag": "1"}, "clusters": [{"name": "homelab"}]}).parameters_of(
@@ -76,6 +77,7 @@ def test_config_without_all_volumes_only_warns_of_an_unknown_driver(world, lab):
     assert lab.grants
 
 
+@pytest.mark.poll_lag(0)
 def test_check_without_a_line_excuses_only_a_config_without_all_volumes(world, lab):
     world.claim("data", LONGHORN)
     assert_held(attempt(lab, LOCAL))
@@ -85,6 +87,7 @@ def test_check_without_a_line_excuses_only_a_config_without_all_volumes(world, l
     assert lab.grants
 
 
+@pytest.mark.poll_lag(0)
 def test_check_of_another_pool_excuses_nothing(world, lab):
     world.claim("data", LONGHORN)
     lab.check(pool="control-plane")
@@ -104,6 +107,7 @@ def test_line_for_one_class_leaves_the_other_classes_held(world, lab):
     assert lab.grants
 
 
+@pytest.mark.poll_lag(0)
 def test_line_for_a_class_precedes_that_of_its_driver(world, lab):
     world.claim("data", LONGHORN | {"storageClassName": "orders"})
     lines = [{"driver": DRIVER, "data": "disposable"}, {"storageClass": "orders", "check": "copies"}]

@@ -9,7 +9,7 @@ from guards.simulator.timing import NEVER
 from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.simulator import gaps, lags, permit_edits
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 @pytest.mark.parametrize("api", ["v1beta2", "v1beta1"])
@@ -59,6 +59,7 @@ def test_run_times_out_after_removing_only_one_machine_if_its_replacement_never_
     assert run.sentence[:60] in permit_edits.status(cluster)["message"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("budget", "pools"), [("1", ["a"]), ("2", ["a", "b"])])
 def test_an_unused_permit_counts_as_an_unavailable_machine(budget, pools):
     cluster = Cluster(*"abc", workers=dict.fromkeys("abc", 2))
@@ -183,6 +184,7 @@ def test_rollout_completes_if_the_provider_fails_to_delete_a_machine_at_first_an
     assert not run.logged("unpermitted")
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready(pool):
     cluster = Cluster(pool)
@@ -192,6 +194,7 @@ def test_next_permit_is_granted_five_seconds_after_the_replacement_becomes_ready
         assert int(ready) + 5 <= grant.at <= ready + 7
 
 
+@pytest.mark.poll_lag(0)
 def test_next_machine_deployment_waits_for_the_min_ready_seconds_of_the_previous_one():
     cluster = Cluster("a", "b", workers={"a": 1, "b": 1})
     cluster.change_pool_spec("a", min_ready=90)

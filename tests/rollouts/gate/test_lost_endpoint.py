@@ -6,7 +6,7 @@ from guards.simulator import faults
 from tests.rollouts.explaining import WithAnOperator
 from tests.support.rollouts.lab import HOUR, canary
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def texts_after_an_outage(removed, provider, **parameters):

@@ -10,7 +10,7 @@ from tests.support.rollouts.replacing import replace_machine
 from tests.support.rollouts.watched import WatchedRun
 from tests.support.simulator import extra_faults
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 LONG = 700
 """Longer than `repairAfter` and the progress timeout together."""
@@ -96,6 +96,7 @@ def test_peer_goes_if_it_is_certain_to_be_picked():
     assert lab.removed == ["w-2"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("annotation", [SKIP_REMEDIATION, PAUSED_ANNOTATION])
 def test_mark_revokes_an_unused_permit(annotation):
     lab = Lab("w")

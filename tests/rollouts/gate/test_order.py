@@ -109,6 +109,7 @@ def test_workers_run_is_refused_while_the_control_plane_is_outdated():
     assert cluster.grants == []
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("during", "change"),
@@ -132,6 +133,7 @@ def test_workers_only_run_removes_no_further_machine_after_a_commit_changes_the_
     cluster.run().succeeded()
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("during", "change"),

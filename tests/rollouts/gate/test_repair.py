@@ -256,6 +256,7 @@ def test_control_plane_machine_that_never_booted_needs_replace_even_after_the_sp
     assert cluster.judge.peak == 1
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize(
     ("pool", "heals"),
@@ -311,6 +312,7 @@ def test_rollout_succeeds_if_the_fix_for_a_broken_commit_also_changes_the_replic
     cluster.run().succeeded()
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_broken_worker_is_replaced_first_even_if_its_pool_is_later_in_the_rollout_order():
     cluster = Cluster("a", "b", workers={"a": 2, "b": 2})

@@ -10,7 +10,7 @@ from tests.support.rollouts.harness import CP, Cluster, W
 from tests.support.rollouts.lab import PATIENT, SOAKING
 from tests.support.simulator import permit_edits
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 TALOS = {"controlPlaneProvider": "talos"}
 HOOKS = {"": {BEFORE: ["prepare"], AFTER: ["purge"]}}
 
@@ -150,6 +150,7 @@ def test_a_withdrawn_removal_is_not_repeated_while_another_member_is_down():
     assert [machine.name for machine in cluster.machines(cluster.control_plane) if not machine.deleted] == CP
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("fault", ["a failing check", "a member that is down"])
 def test_a_second_attempt_that_follows_at_once_cannot_reuse_the_first_permit(fault):
     cluster, failures = Hooked("cp", hooks=HOOKS, provider_line="0.6"), []
@@ -217,6 +218,7 @@ def test_a_withdrawn_removal_does_not_let_a_run_wipe_the_host_after_a_later_manu
     assert "left without a permit" in run.log
 
 
+@pytest.mark.poll_lag(0)
 def test_an_override_under_which_the_member_has_left_is_not_called_unused():
     cluster = Cluster(provider_line="0.6")
     cluster.machine("cp-1").delete_fails = True

@@ -9,7 +9,7 @@ from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, IN_PLACE, LONG_SOAK, canary
 from tests.support.simulator import extra_faults
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def afterwards(lab: Hooked) -> list[tuple[str, str, str]]:
@@ -71,6 +71,7 @@ def test_hooks_also_run_when_removing_a_new_machine_that_became_ready_and_then_b
     assert sorted(done) == [(old, f"disk of {old}"), (new, f"disk of {new}")]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     ("when", "how", "pool"),
     [
@@ -104,6 +105,7 @@ def test_machine_removed_without_a_permit_gets_its_after_machine_hook_but_no_bef
     assert (address in call.values["addresses"].split(",")) == seen
 
 
+@pytest.mark.poll_lag(0)
 def test_after_machine_hook_also_runs_for_a_new_machine_that_was_deleted_between_two_runs():
     lab = Hooked("w", workers={"w": 2})
     lab.plan("w-3", ready=100)

@@ -62,6 +62,7 @@ def test_whole_soak_time_follows_the_command_for_a_failed_hook():
     assert lab.grants[1].at >= typed + SOAK - 1
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_command_for_a_failed_hook_does_not_drop_the_hook_of_a_later_update_of_that_machine():
     lab, sentences = Hooked(provider="talos-community"), []
@@ -75,6 +76,7 @@ def test_command_for_a_failed_hook_does_not_drop_the_hook_of_a_later_update_of_t
     assert [type_skip(lab, each) for each in sentences] == [False, True]
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize("workers", [1, 2], ids=["last machine", "holds the next"])
 def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers):
@@ -88,6 +90,7 @@ def test_notification_about_a_hanging_hook_offers_to_drop_only_that_hook(workers
     assert not permit_edits.status(lab)["replacements"]["w-1"]["pending"]
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_notification_that_offers_to_close_a_record_names_the_machine_whose_checks_it_discards():
     lab = Hooked("w", workers={"w": 1})

@@ -18,7 +18,7 @@ from tests.support.rollouts.lab import HOUR
 from tests.support.rollouts.watched import inputs
 from workflows.rehearse import rounds
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def stores(monkeypatch, *hooks):

@@ -9,7 +9,7 @@ from tests.support.hooks.argo import AFTER, BEFORE, START, Hooked
 from tests.support.rollouts.lab import CLOSED_WINDOW, HOUR, IN_PLACE
 from tests.support.simulator import extra_faults
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 SLOW = {"pollInterval": "5m", "controlPlaneTimeout": "60m", "workersTimeout": "60m"}
 
 
@@ -120,6 +120,7 @@ def test_hook_does_not_run_again_after_a_delay_that_is_no_hold(delay):
     assert lab.removed_at("w-1") > call.started + 800
 
 
+@pytest.mark.poll_lag(0)
 def test_stable_for_counts_as_a_hold_if_something_else_restarted_it():
     lab = one_worker()
     lab.stall("w")
@@ -129,6 +130,7 @@ def test_stable_for_counts_as_a_hold_if_something_else_restarted_it():
     assert (len(lab.called(BEFORE)), lab.removed) == (2, ["w-1"])
 
 
+@pytest.mark.poll_lag(0)
 def test_hook_does_not_run_again_until_a_revoked_permit_has_become_unusable():
     lab = one_worker()
     lab.stall("w")
@@ -199,6 +201,7 @@ def test_hook_is_not_named_if_the_check_fails_for_another_reason(when):
     assert "hook" not in stored_waits(lab).partition("; ")[0]
 
 
+@pytest.mark.poll_lag(0)
 def test_hook_that_is_too_slow_for_any_window_pages_at_once_and_stops_after_two_repeats():
     lab = one_worker()
     lab.seconds_of[BEFORE] = 900

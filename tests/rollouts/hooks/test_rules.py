@@ -17,7 +17,7 @@ from tests.support.rollouts.lab import SOAK, SOAKING, STABLE
 from tests.support.simulator import gaps
 from workflows.manifests.hooks.values import SAMPLE_VALUES_BY_PHASE
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def test_all_hook_phases_run_in_order_and_receive_the_details_of_each_machine():

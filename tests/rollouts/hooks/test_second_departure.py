@@ -15,7 +15,7 @@ from tests.support.rollouts.judge import available, leaving
 from tests.support.rollouts.lab import HOUR, IN_PLACE, PATIENT, SOAKING
 from workflows.rehearse import rounds
 
-pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates")]
+pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("count_updates"), pytest.mark.poll_lag(10)]
 second_commits = pytest.mark.parametrize(
     ("second", "hooks", "soak"),
     [
@@ -116,6 +116,7 @@ def test_hook_that_is_added_while_its_phase_runs_is_not_counted_as_done(phase):
     assert [call.machine for call in lab.called(phase) if call.name == "added"] == ["w-1", "w-2"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("latency", [4, pytest.param(40, marks=pytest.mark.deep), 120])
 def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_another_machine(monkeypatch, latency):
     lab = Counted("w", hooks={"": BOTH})
@@ -144,6 +145,7 @@ def test_round_number_that_is_reused_after_lost_progress_does_not_prepare_anothe
     assert (lab.called(BEFORE)[0].machine, lab.removed[0]) == ("w-1", "w-3")
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.deep) for seed in range(1, 60))])
 def test_each_departure_has_its_own_hooks_despite_random_commits_deletions_and_killed_pods(seed):
     random = Random(seed)

@@ -11,7 +11,7 @@ from tests.rollouts.hosts.scenes import SOON, Scene
 from tests.support.rollouts.harness import LEASE
 from tests.support.simulator import extra_faults
 
-pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts")]
+pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts"), pytest.mark.poll_lag(10)]
 
 DELAY = 90
 
@@ -200,6 +200,7 @@ def test_etcd_does_not_delay_the_reboot_of_a_worker():
 # A cluster that manages itself
 
 
+@pytest.mark.poll_lag(0)
 def test_pod_does_not_reboot_the_host_on_which_it_runs():
     lab = Scene()
     lab.run(until=lambda: lab.freed.machine is None)

@@ -7,7 +7,7 @@ from tests.rollouts.hosts.scenes import RESEND, SOON
 from tests.rollouts.replicated.freed_hosts import replicated_scene
 from tests.support.rollouts.homelab import BY_HAND
 
-pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts")]
+pytestmark = [pytest.mark.thorough, pytest.mark.usefixtures("quick_hosts"), pytest.mark.poll_lag(10)]
 
 
 @pytest.fixture
@@ -56,6 +56,7 @@ def test_storage_that_stays_unreadable_pages_once_after_stuck_after(lab):
     assert lab.reboot_requests == {}
 
 
+@pytest.mark.poll_lag(0)
 def test_known_risk_pages_at_once_while_the_storage_is_unreadable(lab):
     lab.on_removal("w-1", setattr, lab.linstor_api, "grants", ())
     lab.on_removal("w-1", faults.not_ready, lab, "b-1")
@@ -107,6 +108,7 @@ def test_third_copy_lets_the_reboot_go_ahead_after_a_disk_has_failed():
     assert lab.erased_last_copies == lab.pages == []
 
 
+@pytest.mark.poll_lag(0)
 def test_waiver_of_a_deleted_peer_or_of_the_pool_gives_up_no_volume(lab):
     lab.run(until=lambda: lab.removed)
     lab.stop_run()

@@ -13,7 +13,7 @@ from tests.support.rollouts.homelab import BY_HAND, SEVEN, Homelab
 from tests.support.rollouts.lab import HOUR
 from tests.support.simulator.hosts import FIRMWARE
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 @dataclass(frozen=True)

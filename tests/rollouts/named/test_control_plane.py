@@ -18,7 +18,7 @@ from tests.support.rollouts.harness import Cluster, Run
 from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import permit_edits
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 TALOS_PROVIDERS = ["talos", "talos-community"]
 PROVIDERS = [*TALOS_PROVIDERS, "kubeadm"]
@@ -126,6 +126,7 @@ def test_healthy_machine_stays_while_another_is_dead(provider):
     assert not cluster.removed
 
 
+@pytest.mark.poll_lag(0)
 def test_member_that_fails_under_the_go_ahead_revokes_it():
     cluster = Cluster()
     person = attend(cluster, "cp-2", deletes=False)

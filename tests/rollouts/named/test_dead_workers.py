@@ -10,7 +10,7 @@ from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.rollouts.lab import HOUR, REPAIR, Lab
 from tests.support.rollouts.replacing import attend, replace_machine
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def is_whole(lab: Lab) -> bool:
@@ -58,6 +58,7 @@ def test_each_of_two_dead_workers_needs_the_word() -> None:
     assert (lab.removed, is_whole(lab)) == (["w-2", "w-1"], True)
 
 
+@pytest.mark.poll_lag(0)
 def test_second_check_alone_keeps_a_last_copy(monkeypatch) -> None:
     monkeypatch.setattr(named_machine, "name_required_reason", lambda *_: "")
     lab = two_dead_workers()
@@ -117,6 +118,7 @@ def test_word_lapses_if_another_machine_is_lost_while_the_run_is_queued(event) -
     assert "w-2" in lab.removed
 
 
+@pytest.mark.poll_lag(0)
 def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
     lab = Lab()
     faults.not_ready(lab, "w-2")
@@ -126,6 +128,7 @@ def test_word_does_not_cover_a_failure_just_before_the_go_ahead() -> None:
     assert lab.removed == []
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("name", ["w-2", "cp-2"])
 def test_word_for_a_healthy_machine_skips_no_check_that_failed_before_it_died(name: str) -> None:
     lab = Lab()

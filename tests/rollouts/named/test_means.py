@@ -15,7 +15,7 @@ from tests.support.rollouts.lab import Lab
 from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.simulator import extra_faults
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def replace(world, name, *, word=True, seconds=1800):

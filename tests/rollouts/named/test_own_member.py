@@ -7,7 +7,7 @@ from tests.rollouts.named.test_control_plane import DOUBTS, TALOS_PROVIDERS, ass
 from tests.support.rollouts.harness import Cluster
 from tests.support.rollouts.replacing import replace_machine
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def never_start_member(cluster: Cluster, name: str) -> None:

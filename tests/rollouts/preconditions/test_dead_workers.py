@@ -12,7 +12,7 @@ from tests.support.rollouts.replacing import attend, replace_machine
 from tests.support.storage.linstor_api import WIPED, LinstorApi
 from workflows.site.storage_levels import storage_entry_checks
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 WORD = "--replace w-2 --data-exists-elsewhere"
 

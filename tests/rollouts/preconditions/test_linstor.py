@@ -27,7 +27,7 @@ from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan
 from workflows.site.storage_levels import storage_entry_checks
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 WORKERS = ["w-1", "w-2", "w-3", "w-4"]
 ENTRY = {"preconditions": "storage", "storage": encode_storage([WIPED])}
@@ -130,6 +130,7 @@ def test_api_tls_with_replicas_on_the_control_plane_keeps_every_volume(api):
     assert lab.urgent == []
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     ("waive", "removed"),
     [
@@ -243,6 +244,7 @@ def under_evacuate(api: LinstorApi, lab):
     return lab
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("provider", "held"), [("talos", CP), ("talos-community", []), ("kubeadm", [])])
 def test_evacuate_holds_a_control_plane_whose_nodes_go_at_once(api, provider, held):
     lab = under_evacuate(api, Live("cp", "w", workers={"w": 4}, provider=provider))

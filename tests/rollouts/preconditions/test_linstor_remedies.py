@@ -17,7 +17,7 @@ from tests.support.rollouts.harness import CP
 from tests.support.storage.linstor import NAMESPACE, PRE_TERMINATE, Linstor, diskless
 from tests.support.storage.linstor_api import KEPT, LinstorApi
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 WORKERS = ["w-1", "w-2"]
 VOLUME = r"LINSTOR volume apps/([-\w]+)"
@@ -167,7 +167,9 @@ def follow_to_the_end(lab: Operated, expected: list[str], waive: str = "") -> No
 @pytest.mark.parametrize(
     ("prepare", "has_tls"),
     [
-        *((each, has_tls) for each in (single_replica, manual_placement, no_balancing) for has_tls in (False, True)),
+        *((each, False) for each in (single_replica, manual_placement, no_balancing)),
+        (single_replica, True),
+        *(pytest.param(each, True, marks=pytest.mark.deep) for each in (manual_placement, no_balancing)),
         *((each, False) for each in (no_drbd, last_snapshot, default_policy, pool_without_devices)),
         (evacuation_without_hooks, False),
     ],

@@ -9,7 +9,7 @@ from tests.support.probes.served import METAL, TALOS, Probing, ProbingWithHooks
 from tests.support.rollouts.harness import CP, LEASE, W
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, HOUR, SOAK, SOAKING, Lab
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 RECHECK = 120 + 30
 """The longest time in seconds until a precondition is evaluated again: the documented two minutes, plus one poll."""
@@ -104,6 +104,7 @@ def test_after_a_finished_upgrade_workers_can_be_downgraded_but_the_control_plan
 # Templates
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     ("pool", "kind"), [("cp", METAL), pytest.param("w", METAL, marks=pytest.mark.deep), ("w", TALOS)]
 )
@@ -120,6 +121,7 @@ def test_no_machine_is_removed_until_a_misspelt_template_name_is_corrected(pool,
     assert len(lab.removed) == (3 if pool == "cp" else 6)
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     ("pool", "kind"), [pytest.param("cp", METAL, marks=pytest.mark.deep), ("w", METAL), ("w", TALOS)]
 )
@@ -130,10 +132,12 @@ def test_waiting_run_continues_once_the_missing_template_is_created(pool, kind):
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
+@pytest.mark.poll_lag(0)
 def test_waiving_a_missing_template_lets_the_rollout_start():
     misspelt().run(waive="missing-template/typo").succeeded()
 
 
+@pytest.mark.poll_lag(0)
 def test_run_logs_template_references_as_not_checked_if_that_precondition_is_disabled():
     lab = misspelt()
     run = lab.run(preconditions=None)
@@ -152,6 +156,7 @@ def test_run_waits_until_rbac_allows_it_to_list_templates():
     assert 1000 <= lab.grants[0].at <= 1000 + RECHECK
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     ("moment", "pool"),
     [
@@ -172,6 +177,7 @@ def test_template_deleted_mid_rollout_blocks_the_next_permit_until_it_is_recreat
     assert lab.grants[0].at < 100 < 1500 <= lab.grants[1].at
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("pool", ["cp", "w"])
 def test_deleted_template_revokes_an_unused_permit(pool):
     lab = Probing(pool)
@@ -185,6 +191,7 @@ def test_deleted_template_revokes_an_unused_permit(pool):
     assert run.exit is None
 
 
+@pytest.mark.poll_lag(0)
 def test_unused_permit_is_revoked_if_a_precondition_cannot_be_checked_because_of_an_api_error(monkeypatch):
     def fail(_request):
         raise Unreachable("HTTP 500: conversion webhook failed")
@@ -207,6 +214,7 @@ def test_broken_worker_is_repaired_while_another_pool_lacks_its_template():
     assert (lab.removed, run.exit) == (["w-2"], None)
 
 
+@pytest.mark.poll_lag(0)
 def test_missing_template_of_an_exempt_pool_does_not_block_other_pools():
     lab = Probing("w", workers={"w": 1, "x": 1})
     lab.admission.exempt_pool_names.add("x")
@@ -215,6 +223,7 @@ def test_missing_template_of_an_exempt_pool_does_not_block_other_pools():
     assert (lab.run(exempt="workers/x").exit, lab.permitted) == (0, ["w-1"])
 
 
+@pytest.mark.poll_lag(0)
 def test_missing_template_of_a_paused_pool_does_not_block_other_pools():
     lab = misspelt("x", workers={"w": 1, "x": 1})
     faults.pause(lab, "MachineDeployment", "x")
@@ -226,6 +235,7 @@ def test_missing_template_of_a_paused_pool_does_not_block_other_pools():
 # The wait
 
 
+@pytest.mark.poll_lag(0)
 def test_no_hook_runs_while_a_machine_template_is_missing():
     lab = misspelt(lab=ProbingWithHooks, workers={"w": 1})
     lab.at(600, lambda: lab.create_template("typo"))
@@ -234,6 +244,7 @@ def test_no_hook_runs_while_a_machine_template_is_missing():
     assert lab.calls[0].started >= 600
 
 
+@pytest.mark.poll_lag(0)
 def test_next_before_machine_hook_waits_while_the_pools_machine_template_is_missing():
     lab = ProbingWithHooks("w", workers={"w": 2})
     lab.on_ready("w-3", lab.delete_template, "metal-1", delay=SOAK / 2)
@@ -249,6 +260,7 @@ def test_no_hook_runs_if_the_upgrade_is_refused_for_skipping_a_minor_version():
     assert lab.called(START) + lab.called(BEFORE) == []
 
 
+@pytest.mark.poll_lag(0)
 def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_removal():
     lab = ProbingWithHooks("w", workers={"w": 1})
     lab.during(BEFORE, lab.delete_template, "metal-1")
@@ -257,6 +269,7 @@ def test_template_deleted_during_a_before_machine_hook_prevents_the_machines_rem
     assert untouched(lab) is True
 
 
+@pytest.mark.poll_lag(0)
 def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     lab, asked = misspelt(), []
     lab.at(900, lambda: lab.create_template("typo"))
@@ -267,6 +280,7 @@ def test_run_does_not_ask_for_approval_while_a_machine_template_is_missing():
     assert [each.text for each in lab.messages if each.at < 900 and "approve" in each.text] == []
 
 
+@pytest.mark.poll_lag(0)
 def test_no_machine_is_removed_if_its_infrastructure_template_is_deleted_just_before_the_approval():
     lab = Probing("w")
     lab.at(300, lambda: lab.delete_template("metal-1"))
@@ -275,6 +289,7 @@ def test_no_machine_is_removed_if_its_infrastructure_template_is_deleted_just_be
     assert untouched(lab) is True
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("wait", [{}, {"windows": CLOSED_WINDOW}], ids=["at once", "before a window"])
 def test_missing_template_is_notified_once_within_minutes(wait):
     lab = misspelt()
@@ -283,6 +298,7 @@ def test_missing_template_is_notified_once_within_minutes(wait):
     assert [(each.at < 300, f"{METAL} typo" in each.text) for each in sent] == [(True, True)]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("pool", ["cp", pytest.param("w", marks=pytest.mark.deep)])
 def test_run_alerts_and_keeps_waiting_instead_of_timing_out_while_a_template_is_missing(pool):
     lab, alerts = misspelt(pool), []
@@ -353,6 +369,7 @@ def test_watch_mode_does_not_check_that_referenced_templates_exist():
     assert (lab.run(enforce="false").exit, lab.reads) == (0, {})
 
 
+@pytest.mark.poll_lag(0)
 def test_no_version_skew_is_reported_if_the_control_plane_gets_the_new_version_seconds_after_the_workers():
     lab = Probing("w", enforce=False)
     lab.at(8, lambda: lab.change_pool_spec("w", version="v1.36.0"))

@@ -22,7 +22,7 @@ from workflows.live.notices.holds import build_wait_warning
 from workflows.plan.ahead import preview_run
 from workflows.plan.document import build_live_plan
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 ON = {"preconditions": "localVolumes"}
 
@@ -74,6 +74,7 @@ def test_a_volume_that_appears_during_the_before_hook_prevents_the_permit(monkey
     assert (len(lab.called(BEFORE)), lab.grants) == (1, [])
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("held", "removed"), [("cp-1", []), ("w-2", [*CP, "w-1"])])
 def test_the_second_check_keeps_the_machine_if_the_wait_is_missing(monkeypatch, held, removed):
     with_volumes(monkeypatch, held)
@@ -84,6 +85,7 @@ def test_the_second_check_keeps_the_machine_if_the_wait_is_missing(monkeypatch, 
     assert f"(data: {held} " in run.sentence
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("has_wait", "exit_code"), [(True, None), (False, 1)])
 def test_an_unused_permit_ends_when_its_machine_gets_a_volume_even_if_the_wait_is_missing(
     monkeypatch, has_wait, exit_code
@@ -137,6 +139,7 @@ def test_a_paused_pool_without_a_check_does_not_hold_an_earlier_config(monkeypat
     assert lab.removed == ["a-1"]
 
 
+@pytest.mark.poll_lag(0)
 def test_a_cluster_that_is_not_connected_pages_at_once_and_the_run_continues_after_connect(monkeypatch):
     lab = Live("w", workers={"w": 1})
     seen = []

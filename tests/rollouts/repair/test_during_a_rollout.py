@@ -31,6 +31,7 @@ def test_a_scale_down_that_would_take_two_machines_at_once_is_undone_by_the_prin
     assert (world.cluster.pool("a").replicas, world.permitted, world.removed) == (3, ["a-1"], ["a-1"])
 
 
+@pytest.mark.poll_lag(10)
 def test_a_successor_that_dies_with_the_older_machines_does_not_hold_their_replacement(
     world: Outage,
 ) -> None:

@@ -10,6 +10,7 @@ from tests.support.storage import cloudnativepg
 NEW = ["b-1", "b-2", "b-3"]
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     ("options", "flaw"),
     [

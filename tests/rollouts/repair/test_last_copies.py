@@ -44,6 +44,7 @@ def one_of_two_is_replaced() -> Outage:
     return world
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     "flags", [["--acknowledge"], ["--repair"], ["--repair", "-p repairMachines=a-1"]], ids=" ".join
 )
@@ -68,6 +69,7 @@ def test_it_stays_if_a_later_run_cannot_reach_the_lease_as_it_begins(monkeypatch
     assert "a-2" not in world.permitted
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("runs_since", [0, 1])
 def test_it_stays_after_the_annotations_are_removed_that_messages_call_safe_to_remove(runs_since):
     world = one_of_two_is_replaced()
@@ -101,6 +103,7 @@ def test_it_stays_after_a_restore_that_gives_it_a_new_uid():
     assert "a-2" not in world.permitted
 
 
+@pytest.mark.poll_lag(10)
 def test_it_stays_if_the_lease_lists_it_by_uid_and_only_in_the_progress():
     world = one_of_two_is_replaced()
     stored = world.cluster.find("Lease", LEASE)
@@ -114,6 +117,7 @@ def test_it_stays_if_the_lease_lists_it_by_uid_and_only_in_the_progress():
     assert recorded(world.cluster) == ["a-2"]
 
 
+@pytest.mark.poll_lag(10)
 def test_it_stays_if_another_run_records_it_while_this_one_waits_for_the_lease():
     world = one_of_two_is_replaced()
     cluster = world.cluster
@@ -156,6 +160,7 @@ def test_it_stays_if_it_is_ready_only_briefly(seconds):
     assert recorded(world.cluster) == ["a-2"]
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     ("begin", "end", "target"),
     [(faults.cut_workload_api, faults.restore_workload_api, ()), (faults.pause, faults.resume, ("Cluster", "homelab"))],
@@ -281,6 +286,7 @@ def test_it_is_not_scaled_away_while_it_is_briefly_ready(seconds):
     assert "a-2" not in world.permitted
 
 
+@pytest.mark.poll_lag(10)
 def test_it_stays_if_it_later_looks_empty():
     world = one_is_down_and_one_only_seems_empty()
     cluster = world.cluster
@@ -322,6 +328,7 @@ def test_it_stays_although_preflight_refused_the_only_run_that_saw_both_down():
     assert "a-2" not in world.permitted
 
 
+@pytest.mark.poll_lag(10)
 def test_remediation_does_not_delete_it():
     lab = Lab(workers={"a": 2, "b": 1}, remediator=True)
     lab.scale("b", 2)
@@ -362,6 +369,7 @@ def test_the_named_machine_gets_no_permit_until_the_other_is_recorded():
     assert world.removed_at("a-1") > until
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("way", ["named", "recovered"])
 def test_the_record_is_removed_when_no_machine_is_left_in_it(way):
     world = one_of_two_is_replaced()
@@ -524,6 +532,7 @@ def delete_by_hand(world: Outage, name: str) -> None:
     world.cluster.advance(1800)
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     ("has_rolled_out", "other", "flag"),
     [
@@ -563,6 +572,7 @@ def test_machine_that_fails_long_after_a_deletion_by_hand_needs_no_name():
     world.run().succeeded()
 
 
+@pytest.mark.poll_lag(10)
 def test_machine_that_was_down_at_a_scale_up_needs_no_name_if_the_roster_shows_that_none_has_left():
     world = Outage({"a": 3, "b": 2})
     world.git.commit("cp")
@@ -585,6 +595,7 @@ def fail_a2_after_deleting_b1_by_hand(world):
     world.git.commit("a")
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     ("has_rolled_out", "flag"),
     [

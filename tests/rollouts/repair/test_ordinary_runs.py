@@ -39,6 +39,7 @@ def test_refusal_and_explain_lead_with_a_repair_run_that_works_as_printed():
     assert sorted(world.removed) == ["b-1", "b-2", "b-3"]
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("changed", ["cp", "a"])
 def test_refusal_with_two_broken_workers_offers_a_run_before_any_delete_or_override(changed):
     world = Outage({"a": 3})
@@ -92,6 +93,7 @@ def test_preflight_announces_which_new_machines_it_waits_for_and_until_when():
     assert max(times, default=0) == pytest.approx(run.ended, abs=120)
 
 
+@pytest.mark.poll_lag(10)
 def test_before_hook_that_uses_up_every_window_is_not_repeated_in_silence():
     lab = Hooked("w")
     lab.seconds_of[BEFORE] = 16 * 60

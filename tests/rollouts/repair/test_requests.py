@@ -49,6 +49,7 @@ def test_repair_run_ends_after_the_last_successor_is_back_and_prints_what_comes_
     world.type(printed_by(run)[0].command).succeeded()
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("other", ["a-1", "b-1", "cp-2"])
 def test_repair_run_fails_if_another_machine_becomes_unavailable(other):
     world = Outage({"a": 3, "b": 1}, slow_hardware=True, budget=3)
@@ -61,6 +62,7 @@ def test_repair_run_fails_if_another_machine_becomes_unavailable(other):
     assert says(run.sentence, other) is True
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("flaw", ["no-node", "never-ready"])
 def test_repair_run_fails_if_a_successor_does_not_come_up(flaw):
     world = Outage({"a": 3})

@@ -20,6 +20,7 @@ def two_down(fault=faults.not_ready, seconds=REPAIR_AFTER + 60, **options):
     return world
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("budget", [1, 2])
 def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(budget):
     world = two_down(faults.cut_power, budget=budget)
@@ -33,6 +34,7 @@ def test_neither_of_two_powered_off_workers_goes_until_the_operator_names_one(bu
     assert world.removed == ["a-2"]
 
 
+@pytest.mark.poll_lag(10)
 def test_explain_offers_to_name_a_worker_after_safer_remedies_and_the_offer_works():
     world = two_down(faults.cut_power)
     world.run().refused("G2")
@@ -58,6 +60,7 @@ def test_names_of_an_earlier_run_do_not_count():
     assert (world.repair().exit, world.permitted) == (3, [])
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("budget", [1, 3])
 def test_named_workers_go_one_at_a_time_each_after_the_last_successor_is_back(budget):
     world = two_down(budget=budget)
@@ -65,6 +68,7 @@ def test_named_workers_go_one_at_a_time_each_after_the_last_successor_is_back(bu
     assert world.history.grants[-1].at >= world.cluster.available_at("a-4")
 
 
+@pytest.mark.poll_lag(10)
 def test_three_lost_hosts_are_scaled_away_under_strict_although_no_successor_comes():
     world, lost = Outage({"a": 8}, strict=True, soak=30), ["a-5", "a-6", "a-7"]
     world.lose_hosts(*lost)
@@ -133,6 +137,7 @@ def test_successor_that_cannot_be_created_holds_the_removal():
     assert world.permitted == []
 
 
+@pytest.mark.poll_lag(10)
 def test_hooks_run_for_each_named_worker():
     world = two_down(hooks=True)
     assert world.repair(*BOTH).exit == 0

@@ -162,6 +162,7 @@ def test_rollout_succeeds_although_the_pool_has_two_surplus_machines_that_never_
     lab.run().succeeded()
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("fix", ["revert", "forward"])
 @pytest.mark.thorough
 def test_never_ready_worker_does_not_block_control_plane_upgrade(fix):

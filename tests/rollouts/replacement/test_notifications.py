@@ -26,6 +26,7 @@ def queued(lab: Lab, **parameters: str):
     return run
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_check_that_never_passes_notifies_within_an_hour_and_again_daily(monkeypatch):
     monkeypatch.setattr("tests.support.rollouts.harness.DEADLOCK", NEVER)
@@ -51,6 +52,7 @@ def test_notification_about_a_check_that_fails_for_an_hour_includes_the_gate_ope
     assert lab.alerting
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize("last", [False, True], ids=["before the next machine", "after the last machine"])
 def test_run_blocked_by_a_failing_health_check_sends_a_notification_and_raises_an_alert(last):
@@ -147,6 +149,7 @@ def test_alert_for_a_blocked_run_keeps_firing_after_the_run_releases_its_argo_se
     assert lab.only_record["successor"] == "w-3"
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize("down", ["successor", "bystander"])
 def test_run_keeps_the_max_concurrent_clusters_semaphore_while_one_of_its_machines_is_down(down):

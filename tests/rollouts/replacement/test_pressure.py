@@ -44,6 +44,7 @@ def degrade(request, monkeypatch):
     return apply
 
 
+@pytest.mark.poll_lag(10)
 @both_pools
 def test_failing_health_check_blocks_replacing_an_unavailable_machine_whose_node_is_still_ready(pool, degrade):
     lab = Lab(pool)
@@ -61,6 +62,7 @@ def test_unavailable_machine_with_a_ready_node_is_not_replaced_outside_the_maint
     assert (lab.grants, run.exit) == ([], None)
 
 
+@pytest.mark.poll_lag(10)
 @both_pools
 def test_degraded_machine_is_replaced_even_though_it_already_uses_up_the_unavailability_budget(pool, degrade):
     lab = Lab(pool)

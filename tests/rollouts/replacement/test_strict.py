@@ -8,7 +8,7 @@ from tests.support.hooks.argo import AFTER, BEFORE, END, START, Hooked
 from tests.support.rollouts.lab import HOUR, REPAIR, SOAK, SOAKING, Lab
 from tests.support.simulator import strict
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def held(pools: str = "*", **options) -> Lab:
@@ -31,6 +31,7 @@ def test_scale_down_of_a_held_pool_removes_nothing_without_a_run(pools, left):
     assert strict.accepts(lab, lab.pool("w"), 1) == (left == 2)
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("scope", ["all", pytest.param("workers", marks=pytest.mark.deep)])
 def test_runs_take_the_workers_of_three_scale_downs_one_by_one_with_a_soak_between_them(scope):
     lab = held()

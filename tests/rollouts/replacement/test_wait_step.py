@@ -111,6 +111,7 @@ def test_urgent_notification_is_sent_when_a_failing_check_blocks_repair_of_a_bro
     assert (run.waits, lab.grants, len(lab.pages("it is broken"))) == ([], [], 1)
 
 
+@pytest.mark.poll_lag(10)
 @both_waits
 def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait):
     lab = Watched("w")
@@ -119,6 +120,7 @@ def test_budget_violation_during_wait_is_reported_once_without_failing_run(wait)
     assert (run.exit, run.waits, lab.grants, len(lab.pages("[G2]"))) == (None, [], [], 1)
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_alert_is_raised_if_a_down_machine_still_blocks_the_rollout_after_the_maintenance_window_opens():
     lab = Watched("w")
@@ -166,6 +168,7 @@ def assert_only_the_control_plane_rolled(lab: Watched) -> None:
     assert len(lab.pages("submit")) == 1
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize(
     ("changed", "queue"),
     [
@@ -370,6 +373,7 @@ def test_dead_worker_pages_once_while_the_workflow_is_suspended_in_argo():
     assert (lab.permitted, len(lab.pages("--repair"))) == ([], 1)
 
 
+@pytest.mark.poll_lag(10)
 @both_waits
 def test_dead_worker_is_replaced_first_once_the_wait_is_over(wait):
     lab = Watched("w")
@@ -401,6 +405,7 @@ def test_retrying_a_failed_run_in_argo_does_not_approve_its_unanswered_approval_
     assert read_given_approvals(lab.get(WORKFLOW, "argo", run.name)) == frozenset()
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_run_keeps_evaluating_a_failing_health_check_after_it_lets_other_clusters_roll_out_first():
     lab = Watched("w")

@@ -7,7 +7,7 @@ from tests.support.rollouts.harness import NEW
 from tests.support.rollouts.lab import IN_PLACE, PATIENT, Lab, canary, in_place
 from tests.support.simulator import extra_faults
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 SETTINGS = canary(soak="30s") | {"pollInterval": "2m"}
 
@@ -141,6 +141,7 @@ def test_each_remedy_for_a_lost_worker_releases_the_control_plane(remedy):
     assert lab.rerun(scope="control-plane", **SETTINGS).exit == 0
 
 
+@pytest.mark.poll_lag(0)
 def test_revoked_permit_does_not_delay_the_report_of_a_control_plane_machine_that_holds_the_workers():
     lab = Lab("w")
     lab.stall("w")

@@ -77,7 +77,7 @@ def test_heartbeats_keep_a_rollout_with_random_faults_safe_and_converging(seed: 
     "seed",
     [
         pytest.param(875, id="approval beside a held repair"),
-        pytest.param(1047, id="submit printed by an acknowledged run"),
+        pytest.param(1047, id="submit printed by an acknowledged run", marks=pytest.mark.deep),
         pytest.param(1437, id="suspended during a grant"),
         pytest.param(1827, id="override of an up-to-date machine"),
         pytest.param(1968, id="in-place updates pass over a broken member"),
@@ -98,8 +98,8 @@ def test_operator_gets_out_of_a_hold_that_few_seeds_reach(seed: int) -> None:
         ),
         pytest.param(875, id="repair that needs heartbeats beside an approval"),
         pytest.param(1017, id="empty worker behind the control plane's failing check", marks=pytest.mark.deep),
-        pytest.param(1395, id="run printed by a repair run that had nothing to do"),
-        pytest.param(1603, id="run printed by a run that timed out"),
+        pytest.param(1395, id="run printed by a repair run that had nothing to do", marks=pytest.mark.deep),
+        pytest.param(1603, id="run printed by a run that timed out", marks=pytest.mark.deep),
         pytest.param(1738, id="member that must go before the workers", marks=pytest.mark.deep),
         pytest.param(1850, id="pressure after an in-place update"),
     ],
@@ -118,10 +118,10 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
 @pytest.mark.parametrize(
     "seed",
     [
-        pytest.param(23, id="no repair run is advised for a scale-down that needs the word"),
+        pytest.param(23, id="no repair run is advised for a scale-down that needs the word", marks=pytest.mark.deep),
         pytest.param(81, id="a failed hook needs no acknowledgement, although two pods ran"),
-        pytest.param(152, id="a starting control-plane machine needs no repair"),
-        pytest.param(304, id="a starting worker needs no repair when the budget is exceeded"),
+        pytest.param(152, id="a starting control-plane machine needs no repair", marks=pytest.mark.deep),
+        pytest.param(304, id="a starting worker needs no repair when the budget is exceeded", marks=pytest.mark.deep),
         pytest.param(300, id="an upgrade cycle names the failed worker", marks=pytest.mark.deep),
         pytest.param(491, id="the second check counts a successor's revoked permit only once"),
         pytest.param(577, id="without a check, a replacement that becomes a scale-down still soaks"),
@@ -132,14 +132,16 @@ def test_successor_that_got_its_node_after_the_run_ended_is_not_blamed(seed: int
         pytest.param(1119, id="a repair run waits for the second of two named machines"),
         pytest.param(1218, id="a worker is retried after the control plane's upgrade has begun"),
         pytest.param(1460, id="a deadlock that outlasts a remedy pages again", marks=pytest.mark.deep),
-        pytest.param(1525, id="slow requests are no deadlock"),
+        pytest.param(1525, id="slow requests are no deadlock", marks=pytest.mark.deep),
         pytest.param(1560, id="talosctl is not pointed at a machine without an address", marks=pytest.mark.deep),
         pytest.param(
             1887, id="a repair run removes the empty workers before a failed hook ends it", marks=pytest.mark.deep
         ),
         pytest.param(1895, id="machines fail after a run has written its message", marks=pytest.mark.deep),
-        pytest.param(1944, id="an upgrade cycle offers no override while a successor may not work"),
-        pytest.param(50032, id="a scale-down warns that the pool's last worker is wiped next"),
+        pytest.param(
+            1944, id="an upgrade cycle offers no override while a successor may not work", marks=pytest.mark.deep
+        ),
+        pytest.param(50032, id="a scale-down warns that the pool's last worker is wiped next", marks=pytest.mark.deep),
     ],
 )
 def test_run_and_advice_are_right_in_a_situation_that_few_seeds_reach(seed: int) -> None:

@@ -21,7 +21,7 @@ from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
 from tests.support.storage.cloudnativepg import KEPT, WIPED, World, serve
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 LETS_GO = r"(?:--replace|--machine|--pool|delete machines.cluster.x-k8s.io) ([\w-]+)"
 WAYS = {

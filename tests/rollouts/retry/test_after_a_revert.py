@@ -11,7 +11,7 @@ from tests.rollouts.replicated.advice import commands_in
 from tests.rollouts.retry.stalled import GUARDED_SUCCESSORS, ONLY_A_HOOK, correct, retries, reverted, stalled
 from tests.support.hooks.argo import BEFORE
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 RETRY = Remedy("retry", "capi-rollout submit --replace a-3 --data-exists-elsewhere", purpose=Purpose.FINISH)
 

@@ -10,7 +10,7 @@ from tests.rollouts.retry.stalled import ONLY_A_HOOK, retries, reverted
 from tests.support.hooks.argo import AFTER
 from tests.support.messages import says
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 EMPTY = ["b-1", "b-2"]
 REPAIR = "--repair --scope workers"
@@ -64,10 +64,12 @@ def test_failed_hook_holds_a_named_worker_with_data_until_it_succeeds():
     assert world.permitted == ["a-1", *EMPTY, "c-1"]
 
 
+@pytest.mark.poll_lag(0)
 def test_failed_hook_ends_a_repair_run_at_once_if_no_worker_is_empty():
     assert_ends_at_once(beside_empty_workers(0), REPAIR)
 
 
+@pytest.mark.poll_lag(0)
 def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_need_a_name():
     world = beside_empty_workers(connected=True)
     cluster = world.cluster
@@ -75,6 +77,7 @@ def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_need_a_name(
     assert_ends_at_once(world, REPAIR)
 
 
+@pytest.mark.poll_lag(0)
 def test_failed_hook_ends_a_repair_run_at_once_if_the_empty_workers_are_outside_its_scope():
     assert_ends_at_once(beside_empty_workers(), "--repair --scope control-plane")
 
@@ -86,12 +89,14 @@ def test_failed_hook_ends_a_repair_run_whose_new_worker_does_not_boot_either():
     assert len(world.removed) == 2
 
 
+@pytest.mark.poll_lag(0)
 def test_failed_hook_ends_a_repair_run_at_once_if_the_pool_of_the_empty_workers_is_paused():
     world = beside_empty_workers()
     faults.pause(world.cluster, "MachineDeployment", "b")
     assert_ends_at_once(world, REPAIR)
 
 
+@pytest.mark.poll_lag(0)
 def test_failed_hook_ends_an_ordinary_run_at_once():
     assert_ends_at_once(beside_empty_workers(budget=3), "--acknowledge --scope workers")
 

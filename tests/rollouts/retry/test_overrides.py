@@ -10,7 +10,7 @@ from tests.rollouts.retry.stalled import ONLY_A_HOOK, correct, everything_printe
 from tests.support.hooks.argo import AFTER, BEFORE
 from tests.support.messages import says
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 @pytest.fixture
@@ -111,6 +111,7 @@ def test_closing_warns_of_a_young_worker_that_has_served_and_is_down(monkeypatch
     assert says(close.remedy, "a-3", "last copy")
 
 
+@pytest.mark.poll_lag(0)
 def test_page_that_is_sent_while_a_flapping_check_passes(unmodelled_check):
     world = Outage({"a": 2}, copies=2, deletion_order="Oldest", unchecked=True)
     cluster = world.cluster

@@ -15,7 +15,7 @@ from tests.support.rollouts.harness import NEW
 from tests.support.simulator import extra_faults
 from tests.support.storage.cloudnativepg import CLAIMS, World, on, serve
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 def cleanups(world):
@@ -217,6 +217,7 @@ def test_hooks_of_both_machines_run_with_the_new_successor_and_what_was_first_re
     assert sorted(cleanups(world)) == [(name, newest, f"disk of {name}") for name in (f"{pool}-1", successor)]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(
     "event",
     ["hook", "removal", *(pytest.param(event, marks=pytest.mark.deep) for event in ("decision", "grant", "ready"))],

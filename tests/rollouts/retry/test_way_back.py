@@ -7,7 +7,7 @@ import pytest
 from tests.rollouts.replicated.scenario import NO_STORAGE
 from tests.rollouts.replicated.test_worlds import CHECKED, SMALL, assert_no_violation
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from tests.support.hooks.argo import AFTER, BEFORE, END
 from tests.support.rollouts.lab import APPROVAL, CLOSED_WINDOW, canary
 from tests.support.simulator import permit_edits
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 both_pools = pytest.mark.parametrize("pool", ["cp", "w"])
 
 
@@ -75,6 +75,7 @@ def test_last_control_plane_machine_is_no_success_while_workers_remain():
     assert_stopped(lab, "cp-1", "cp-2", "cp-3")
 
 
+@pytest.mark.poll_lag(0)
 @both_pools
 def test_unused_permit_is_revoked_and_its_before_hooks_are_named(pool):
     lab = WithHooks(pool)
@@ -160,6 +161,7 @@ def test_after_a_stop_one_new_run_finishes_the_hooks(has_ended):
     assert (lab.cli(AFTER_MACHINE).exit, len(lab.asked_to_stop)) == (0, 1)
 
 
+@pytest.mark.poll_lag(0)
 def test_after_a_stop_the_freed_host_is_rebooted():
     lab = in_the_first_machine(WithoutBmc)
     assert lab.host("w-1").uuid in lab.cli("stop").text
@@ -213,6 +215,7 @@ def test_it_is_refused_without_the_gate():
     assert (lab.cli(AFTER_MACHINE).exit, lab.asked_to_stop) == (3, [])
 
 
+@pytest.mark.poll_lag(0)
 def test_run_that_has_not_begun_is_stopped_at_once():
     lab = WithHooks("w")
     lab.add_run("new")
@@ -237,6 +240,7 @@ def test_outdated_successor_still_gets_its_hooks(has_stopped):
     assert ([call.ok for call in lab.called(AFTER)], lab.removed) == ([True], ["w-1"])
 
 
+@pytest.mark.poll_lag(0)
 def test_host_of_an_outdated_successor_is_still_rebooted():
     lab = in_the_first_machine(WithoutBmc)
     lab.stop_run()
@@ -256,6 +260,7 @@ def test_hooks_of_a_successor_that_never_boots_do_not_block_its_revert():
     assert lab.called(AFTER) == []
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("is_active", [True, False])
 @pytest.mark.parametrize("contract", [pytest.param("1", marks=pytest.mark.deep), "2", CONTRACT])
 def test_only_a_template_of_this_version_is_trusted_to_take_no_other_machine(is_active, contract):

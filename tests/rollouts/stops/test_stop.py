@@ -20,7 +20,7 @@ from tests.support.hooks.argo import AFTER
 from tests.support.status.world import node, parameters
 from workflows.status.stop import wait_until_stop_is_past
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 SUPERSEDED = ("Succeeded", node("preflight", "Succeeded", decision="superseded"), node("report", "Succeeded"))
 
 

@@ -12,7 +12,7 @@ from tests.rollouts.explaining import WithAnOperator
 from tests.rollouts.replicated.terminal import Terminal
 from tests.support.workloads import WithWorkloads
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 class Operated(WithWorkloads, WithAnOperator):
@@ -76,6 +76,7 @@ def test_broken_successor_does_not_become_the_baseline():
     assert lab.only_record["baseline"]["node"] == "w-1"
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("checked", [False, True])
 def test_machine_that_dies_meanwhile_is_repaired(checked):
     lab = held(checked=checked)
@@ -163,6 +164,7 @@ def test_cause_outlasts_a_run_that_is_refused():
     assert_names_the_workload_and_the_revert(lab.explain(run))
 
 
+@pytest.mark.poll_lag(0)
 def test_cluster_that_is_not_connected_pages_at_once_and_one_that_is_unreachable_does_not():
     unconnected, unreachable = WithWorkloads("w"), WithWorkloads("w")
     unconnected.workload_session = lambda: WorkloadCluster("default", "homelab", lambda *_: None).session(

@@ -15,7 +15,7 @@ from tests.rollouts.unattended.installation import Installation
 from tests.support.applications import AFTER, BEFORE, app, down, pending, stamp, static_pod, terminating, up
 from tests.support.workloads import Listing, WithWorkloads, node
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 MINUTE = 60
 FOREVER = 1000
@@ -73,6 +73,7 @@ class Kubelets(WithWorkloads):
             self.plan(machine, boot=3 * MINUTE)
 
 
+@pytest.mark.poll_lag(0)
 def test_late_crash_costs_two_machines_across_a_lost_pod_and_a_continuation():
     class Unattended(Kubelets, Installation):
         pass
@@ -88,6 +89,7 @@ def test_late_crash_costs_two_machines_across_a_lost_pod_and_a_continuation():
     assert lab.removed == ["cp-1", "cp-2"]
 
 
+@pytest.mark.poll_lag(0)
 def test_late_crash_costs_its_pool_two_machines_while_a_faster_pool_shares_a_budget_of_two():
     lab = Kubelets("a", "b", workers={"a": 3, "b": 3})
     lab.break_late("driver", "a-4", "a-5", "a-6")
@@ -118,6 +120,7 @@ def test_successor_of_a_repaired_machine_needs_the_static_pods_that_had_gone_fro
     assert lab.removed == ["cp-1"]
 
 
+@pytest.mark.poll_lag(0)
 def test_one_restart_of_every_pod_holds_nothing():
     lab = Kubelets("cp")
     lab.crashes = {("cp-4", name): 1 for name in ("driver", "agent", *CONTROL_PLANE_COMPONENTS)}

@@ -15,7 +15,7 @@ from tests.support.hooks.argo import AFTER, Hooked
 from tests.support.simulator import permit_edits
 from tests.support.workloads import DRIVER, WithWorkloads, node, pod
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 MINUTE = 60
 
@@ -101,6 +101,7 @@ def held(pool="w", **options):
     return lab
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("pool", "static"), [("w", False), ("cp", True)])
 def test_container_that_lives_for_a_minute_costs_two_machines_and_is_named(pool, static):
     lab = held(pool, static=static)
@@ -239,6 +240,7 @@ def test_hold_ends_once_the_container_has_recovered():
     assert "it keeps restarting" in run.logged("workload")
 
 
+@pytest.mark.poll_lag(0)
 def test_machine_that_dies_meanwhile_is_repaired():
     lab = held()
     faults.cut_power(lab, "w-3")
@@ -270,6 +272,7 @@ def test_unreadable_successor_holds():
     assert lab.removed == removed
 
 
+@pytest.mark.poll_lag(0)
 def test_restarts_at_startup_and_one_later_add_no_wait():
     def duration(lab, lives):
         lab.startup_restarts = 4
@@ -294,6 +297,7 @@ def test_successors_of_a_finished_rollout_hold_another_one_for_a_while(pause, re
     assert len(lab.removed) == removed
 
 
+@pytest.mark.poll_lag(0)
 def test_second_check_alone_stops_the_permit(monkeypatch):
     monkeypatch.setattr(workload_rules, "second_look_waits", lambda *_: ())
     monkeypatch.setattr(workload_rules, "_is_comparison_due", lambda record, _: not record.passed_at)

@@ -6,7 +6,7 @@ from guards.simulator import faults
 from tests.support.hooks.argo import BEFORE, Hooked
 from tests.support.workloads import WithWorkloads, controller, pod
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 MINUTE = 60
 
@@ -72,6 +72,7 @@ def test_restore_that_renews_every_machines_age_lifts_no_hold():
     assert lab.removed == ["cp-1"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize(("ready_seconds", "is_held"), [(150, True), (240, False)])
 def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     lab = WithApplication("cp")
@@ -81,6 +82,7 @@ def test_recreated_pod_must_work_for_three_minutes(ready_seconds, is_held):
     assert (lab.removed == ["cp-1"]) is is_held
 
 
+@pytest.mark.poll_lag(0)
 def test_revert_replaces_the_successor_of_a_repair():
     lab = WithApplication("w")
     lab.break_node("w-1")

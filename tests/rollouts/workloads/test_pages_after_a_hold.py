@@ -6,7 +6,7 @@ from tests.rollouts.unattended.installation import Installation
 from tests.support.rollouts.lab import HOUR
 from tests.support.workloads import WithWorkloads
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 class Site(WithWorkloads, Installation):

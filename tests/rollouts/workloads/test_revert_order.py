@@ -6,7 +6,7 @@ from tests.rollouts.explaining import WithAnOperator
 from tests.support.rollouts.lab import HOUR, canary
 from tests.support.workloads import WithWorkloads, controller, node, pod
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 
 class Database(WithWorkloads, WithAnOperator):

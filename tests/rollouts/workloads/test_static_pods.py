@@ -13,7 +13,7 @@ from tests.rollouts.replicated.terminal import Terminal
 from tests.rollouts.workloads.test_broken_successor import Operated
 from tests.support.applications import down, static_pod, up
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 
 OLD = ("cp-1", "cp-2", "cp-3")
 ALL = (*CONTROL_PLANE_COMPONENTS, "haproxy")

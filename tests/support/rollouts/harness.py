@@ -48,6 +48,8 @@ class Abandoned(BaseException):
 class Cluster(Simulation):
     """A simulated enforced cluster with control plane `cp`, MachineDeployment `w` and machines numbered from 1."""
 
+    poll_lag = 0.0
+    """Seconds by which each poll is late. The marker of this name sets it."""
     _dropped_in = ""
     """The second in which a Workflow was last deleted."""
 
@@ -57,6 +59,7 @@ class Cluster(Simulation):
         Without `has_lease`, it is a first installation, in which a machine that is already down may have a last copy.
         """
         super().__init__(**{"enforce": True, "timings": LAB, "control_plane": "cp", "workers": {"w": 3}} | options)
+        self.wait_lag_seconds = self.poll_lag
         self.judge = Judge(self)
         self.talos = SimulatedTalos(self)
         """The Talos API through which `--replace` asks etcd."""

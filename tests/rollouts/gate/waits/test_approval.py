@@ -12,7 +12,7 @@ from guards.simulator import faults
 from tests.support.driver import Killed
 from tests.support.rollouts.harness import CP, LEASE, Cluster, Run, pages
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 FIRST = json.dumps({"": {"afterFirstMachine": True}})
 WORKERS = json.dumps({"": {"beforeWorkers": True}})
 
@@ -41,6 +41,7 @@ def test_each_pool_waits_for_approval_once_after_its_first_machine() -> None:
     assert LeaseLock(cluster, cluster, run.parameters).read_without_acquiring()[0].run_state.tally.replaced_count == 6
 
 
+@pytest.mark.poll_lag(0)
 def test_before_workers_setting_makes_the_run_wait_for_approval_between_control_plane_and_workers() -> None:
     cluster = Cluster("cp", "w")
     run = cluster.run(canary=WORKERS)
@@ -119,6 +120,7 @@ def test_succeeded_argo_suspend_node_copied_from_another_run_does_not_count_as_a
     assert_suspended(second.execute(), 1)
 
 
+@pytest.mark.poll_lag(0)
 def test_approval_is_not_requested_again_if_the_pod_is_killed_before_or_after_the_user_approves() -> None:
     cluster, kills = Cluster("w"), ["suspended_until"]
 
@@ -171,6 +173,7 @@ def test_run_sends_exactly_one_notification_that_asks_for_approval() -> None:
     assert not any(message.urgent for message in sent)
 
 
+@pytest.mark.poll_lag(0)
 def test_step_waits_for_approval_in_its_pod_if_the_workflow_template_has_no_suspend_steps(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -13,6 +13,7 @@ from tests.support.rollouts.checked import CHECK, REBUILD, STABLE, Checked
 from tests.support.rollouts.harness import Cluster, pages
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_run_waits_for_storage_to_rebuild_after_each_machine_without_timing_out() -> None:
     cluster = Checked("cp", "w")
@@ -84,6 +85,7 @@ def test_broken_machine_is_not_removed_while_a_health_check_fails() -> None:
     assert pages(cluster)
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 def test_health_check_of_one_pool_also_delays_the_start_of_the_next_pools_rollout() -> None:
     cluster = Checked("a", "b", "c", workers={"a": 1, "b": 2, "c": 2}, check=replace(CHECK, pool="workers/b"))

@@ -132,6 +132,7 @@ def test_unreadable_leases_hold_a_repair_and_the_last_resort_ends_the_hold():
     cluster.run(scope="workers").succeeded()
 
 
+@pytest.mark.deep
 def test_a_run_gives_up_its_fleet_slot_during_a_long_hold_and_does_not_fail_if_it_cannot():
     for most in (50, 0):
         cluster = Connected("w", workers={"w": 1})
@@ -177,6 +178,7 @@ def test_a_run_with_nothing_to_roll_does_not_succeed_while_a_node_is_silent():
     assert "Node w-3" in run.logged("heartbeat")
 
 
+@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("changed", [("w",), ()], ids=["before a permit", "before success"])
 def test_a_long_hold_frees_the_fleet_slot_and_pages_on_time(changed):
     cluster = at_rest(workers={"w": 1})

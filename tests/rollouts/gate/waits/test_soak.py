@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.rollouts.harness import Cluster, pages
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 SOAK = 900
 CANARY = json.dumps({"": {"soak": f"{SOAK}s"}})
 
@@ -41,6 +41,7 @@ def test_run_still_times_out_if_a_machine_created_after_a_soak_period_never_beco
     assert cluster.seconds - cluster.grants[1].at > 300
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("changed", [("w",), ("a", "w")], ids=["same pool", "next pool"])
 def test_a_new_run_neither_skips_nor_restarts_a_soak(changed: tuple[str, ...]) -> None:
     cluster = Cluster(*changed, workers={"a": 1, "w": 2})

@@ -8,7 +8,7 @@ import pytest
 from guards.simulator import METAL, faults
 from tests.support.rollouts.harness import Cluster, pages
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.poll_lag(10)]
 MINUTE, HOUR, DAY = 60, 3600, 86400
 TIMEOUTS = {"controlPlaneTimeout": "12m", "workersTimeout": "12m"}
 
@@ -49,6 +49,7 @@ def test_waiting_for_next_weeks_maintenance_window_does_not_count_towards_the_ru
     assert cluster.grants[-1].at >= 7 * DAY
 
 
+@pytest.mark.poll_lag(0)
 def test_unused_permit_is_revoked_once_the_replacement_could_no_longer_finish_in_the_window() -> None:
     cluster = metal("w", workers={"w": 1})
     cluster.back_off()
@@ -59,6 +60,7 @@ def test_unused_permit_is_revoked_once_the_replacement_could_no_longer_finish_in
     assert all(2 * HOUR <= at < 3 * HOUR for at in down)
 
 
+@pytest.mark.poll_lag(0)
 def test_run_is_refused_if_the_window_is_shorter_than_the_slowest_replacement_of_an_earlier_run() -> None:
     cluster = metal("w", workers={"w": 2})
     cluster.plan("w-3", ready=15 * MINUTE)
@@ -73,6 +75,7 @@ def test_run_is_refused_if_the_window_is_shorter_than_the_slowest_replacement_of
     assert cluster.removed == removed
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("windows", ["00:00 2m", "00:00 6h Nowhere/Land"], ids=["too short", "unknown zone"])
 def test_run_is_refused_if_the_window_is_too_short_for_one_replacement_or_has_an_unknown_zone(windows: str) -> None:
     cluster = metal("w")
@@ -128,6 +131,7 @@ def test_run_fails_if_the_workers_spec_changes_while_it_waits_for_a_maintenance_
     assert not cluster.grants
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("windows", ["00:00 30s", "00:00 6h Nowhere/Land"], ids=["too short", "unknown zone"])
 def test_control_plane_scale_down_gets_no_permit_if_the_maintenance_window_is_too_short_or_invalid(
     windows: str,

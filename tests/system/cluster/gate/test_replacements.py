@@ -32,7 +32,7 @@ def test_worker_with_disk_pressure_is_not_removed_while_a_health_check_fails(new
 
     The test uses kubeadm because the fake Talos provider would reset the Node's conditions.
     """
-    lab = new_lab({CP: 1, WEB: 2}, layout=KUBEADM, settings=CHECKED)
+    lab = new_lab({CP: 3, WEB: 2}, layout=KUBEADM, settings=CHECKED)
     # As after an earlier run. Otherwise the newest machine counts as a successor, and the worker needs its name.
     roster = json.dumps({"status": {"roster": {"control-plane": " ".join(lab.machines(CP))}}})
     lab.kubectl("patch", "rolloutpermit", permit_name(CLUSTER), "--subresource=status", "--type=merge", "-p", roster)
