@@ -153,7 +153,6 @@ def test_a_flag_is_unknown_exactly_from_its_version_on(release: Release, compone
     assert known | (listed & flags.keys()) == flags.keys() - release.reached(flags)
 
 
-@pytest.mark.deep
 def test_a_gate_is_unknown_exactly_from_its_version_on(release: Release) -> None:
     gates = flag_table.REMOVED_GATES
     known = {
@@ -179,7 +178,6 @@ def locked_at(version: Version) -> dict[str, bool]:
     return {name: value for name, (since, value) in flag_table.LOCKED_GATES.items() if since <= version}
 
 
-@pytest.mark.deep
 def test_the_locked_gates_are_those_of_the_table(release: Release, go_module: GoModule) -> None:
     removed = release.reached(flag_table.REMOVED_GATES)
     expected = {name: value for name, value in locked_at(release.version).items() if name not in removed}

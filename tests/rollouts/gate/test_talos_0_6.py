@@ -108,6 +108,7 @@ def hang_leaving(cluster, name, seconds):
     cluster.schedule_when(is_marked, stall)
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("seconds", [1, pytest.param(45, marks=pytest.mark.deep), 200])
 def test_a_removal_that_the_provider_withdraws_is_repeated_and_has_its_after_hook_once(seconds):
     cluster = Hooked("cp", hooks=HOOKS, provider_line="0.6")

@@ -194,7 +194,6 @@ def test_rollout_succeeds_if_the_response_to_the_first_permit_write_is_lost(erro
     assert interrupted("RolloutPermit", 1, error, applied=True)
 
 
-@pytest.mark.poll_lag(10)
 @pytest.mark.thorough
 @pytest.mark.parametrize("kind", ["RolloutPermit", pytest.param("Lease", marks=pytest.mark.deep)])
 @pytest.mark.parametrize(

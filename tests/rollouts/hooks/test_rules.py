@@ -176,6 +176,7 @@ def test_after_machine_hook_runs_before_the_new_machine_meets_its_required_condi
     assert lab.grants[1].at > lab.called(AFTER)[0].ended + 60
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("wait", [SOAK, STABLE], ids=["soak", "stableFor"])
 def test_soak_and_health_check_timers_start_only_when_the_after_machine_hook_has_ended(wait):
     lab = Hooked("w", workers={"w": 2}, hooks={"": {AFTER: ["purge"]}})

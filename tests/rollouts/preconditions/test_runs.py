@@ -324,6 +324,7 @@ def test_run_releases_the_max_concurrent_clusters_semaphore_while_it_waits_for_a
 WAITS = {"window": {"windows": CLOSED_WINDOW}, "approval": APPROVAL, "missing-template": {}}
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("pools", [pytest.param(1, marks=pytest.mark.deep), 20])
 @pytest.mark.parametrize(
     "rule",

@@ -60,7 +60,6 @@ def test_names_of_an_earlier_run_do_not_count():
     assert (world.repair().exit, world.permitted) == (3, [])
 
 
-@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("budget", [1, 3])
 def test_named_workers_go_one_at_a_time_each_after_the_last_successor_is_back(budget):
     world = two_down(budget=budget)

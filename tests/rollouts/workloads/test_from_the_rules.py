@@ -97,6 +97,7 @@ def test_late_crash_costs_its_pool_two_machines_while_a_faster_pool_shares_a_bud
     assert [name for name in lab.removed if name.startswith("a")] == ["a-1", "a-2"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("is_terminating", [False, True])
 def test_mirror_pod_of_an_earlier_node_of_the_same_name_does_not_count(is_terminating):
     lab = Kubelets("cp")

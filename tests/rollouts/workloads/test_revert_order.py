@@ -80,6 +80,7 @@ def test_healthy_successor_whose_comparison_fails_for_a_pod_elsewhere_does_not_g
     assert lab.reverted == ["x-3", "w-3"]
 
 
+@pytest.mark.poll_lag(0)
 @pytest.mark.parametrize("moment", ["starting", "ready"])
 def test_revert_after_a_stop_before_the_fault_was_seen(moment):
     lab = Database("wx", "x-3")

@@ -120,7 +120,7 @@ def test_notices_beyond_the_limit_are_counted(healthy: Report) -> None:
     assert (len(found), found[-1]) == (30, f"{41 - shown} more events: add --all")
 
 
-@pytest.mark.deep
+@pytest.mark.thorough
 def test_a_removal_without_a_permit_is_shown_although_it_cost_no_time(healthy: Report) -> None:
     mark = Mark(at=healthy.began_at, what="w-1 is being removed without a permit [unpermitted]", rule="unpermitted")
     assert f"00:00  {mark.what}" in render_text(healthy.model_copy(update={"marks": (*healthy.marks, mark)}))

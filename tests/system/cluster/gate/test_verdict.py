@@ -84,7 +84,6 @@ def test_repeated_events_of_one_in_place_update_count_as_a_single_removal() -> N
     assert verdict.violations() == ["unpermitted: w", "budget: 2 machines were down at once"]
 
 
-@pytest.mark.thorough
 def test_verdict_continues_with_later_events_and_leaves_the_earlier_one_unchanged() -> None:
     earlier = replay(gate(FOR_SET), machine_set(1, 2))
     for _ in range(2):
@@ -94,6 +93,7 @@ def test_verdict_continues_with_later_events_and_leaves_the_earlier_one_unchange
     assert (earlier.revision, earlier.departures, earlier.most_down) == (1, [], 0)
 
 
+@pytest.mark.thorough
 def test_helper_that_detects_rollout_violations_does_not_import_the_code_under_test() -> None:
     code = "import sys, tests.system.cluster.gate.support.judge; assert not {'guards', 'workflows'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True, cwd=Path(__file__).parents[4])

@@ -173,8 +173,13 @@ class Run:
 
     @property
     def phase(self) -> str:
-        """The phase, from the label that Argo writes with it. Tests poll this, and a whole Workflow has 100 kB."""
-        return self.management.api.labels("workflow", self.name, self.namespace).get(PHASE_LABEL, "")
+        """The phase. Tests poll it and a Workflow has 100 kB, so while it runs, the phase comes from its label.
+
+        The label of an ended Workflow outlasts `argo retry`.
+        """
+        if self.management.api.labels("workflow", self.name, self.namespace).get(PHASE_LABEL) == "Running":
+            return "Running"
+        return str(self.workflow().get("status", {}).get("phase", ""))
 
     @property
     def message(self) -> str:

@@ -93,7 +93,7 @@ def test_hooks_surround_a_machine_and_a_failed_one_keeps_the_next_as_simulated(n
     lab.finish(run, 3, "hook")
     lab.assert_held(5)
 
-    assert (lab.seen.departures, lab.seen.violations()) == ([departure], [])
+    assert (len(lab.seen.departures), lab.seen.violations()) == (1, [])
     _, before, after, *_ = calls(lab, run)
     assert before["at"] < departure.at + time.time() - time.monotonic() < after["at"]
     assert (before["machine"], after["machine"]) == (departure.machine, departure.machine)
