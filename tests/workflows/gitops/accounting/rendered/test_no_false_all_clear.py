@@ -15,8 +15,8 @@ from tests.workflows.gitops.accounting.rendered.trial import CLEAR, HARMLESS, MA
 @pytest.mark.parametrize(
     "seeds",
     [
-        range(3),
-        pytest.param(range(3, 50), marks=pytest.mark.deep),
+        range(16),
+        pytest.param(range(16, 50), marks=pytest.mark.deep),
         *(pytest.param(range(first, first + 150), marks=pytest.mark.deep) for first in range(50, 2000, 150)),
     ],
     ids=lambda seeds: f"{seeds[0]}-{seeds[-1]}",
