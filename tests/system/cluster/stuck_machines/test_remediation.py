@@ -9,14 +9,13 @@ from tests.system.cluster.stuck_machines.played import Played, play, says
 from tests.system.cluster.support.labs import ready
 from tests.system.cluster.support.management import Management
 
-pytestmark = pytest.mark.cluster("capi")
+pytestmark = [pytest.mark.cluster("capi"), pytest.mark.deep]
 
 
 def heals(management: Management, lab: str) -> Played:
     return play(management, lab, node="hung")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(heals)
 def test_a_worker_that_a_reboot_heals_is_rebooted_once(played: Played) -> None:
     assert (played.run.exit, played.run.phase) == (0, "Succeeded"), played.run.message
@@ -51,7 +50,6 @@ def breaks_twice(management: Management, lab: str) -> tuple[Played, Played]:
     return first, play(management, lab, node="hung")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(breaks_twice)
 def test_24_hour_remediation_budget_also_applies_to_the_next_run(played: tuple[Played, Played]) -> None:
     first, second = played
@@ -72,7 +70,6 @@ def spends(management: Management, lab: str) -> tuple[Played, Played]:
     return first, second
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(spends)
 def test_remediation_mode_reboot_never_deletes_a_stuck_machine(played: tuple[Played, Played]) -> None:
     first, _ = played
@@ -83,7 +80,6 @@ def test_remediation_mode_reboot_never_deletes_a_stuck_machine(played: tuple[Pla
     assert "deletionTimestamp" not in first.machine["metadata"]
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(spends)
 def test_run_fails_instead_of_deleting_a_stuck_machine_once_max_remediations_is_used_up(
     played: tuple[Played, Played],
@@ -100,7 +96,6 @@ def unarmed(management: Management, lab: str) -> Played:
     return play(management, lab, "--max-remediations", "0", "--workers-timeout", "2m", node="hung")
 
 
-@pytest.mark.deep
 @pytest.mark.plays.with_args(unarmed)
 def test_run_with_zero_max_remediations_takes_no_action_and_times_out(played: Played) -> None:
     assert (played.run.exit, played.run.phase) == (4, "Failed"), played.run.message
