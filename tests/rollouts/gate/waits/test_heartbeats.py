@@ -178,7 +178,6 @@ def test_a_run_with_nothing_to_roll_does_not_succeed_while_a_node_is_silent():
     assert "Node w-3" in run.logged("heartbeat")
 
 
-@pytest.mark.poll_lag(10)
 @pytest.mark.parametrize("changed", [("w",), ()], ids=["before a permit", "before success"])
 def test_a_long_hold_frees_the_fleet_slot_and_pages_on_time(changed):
     cluster = at_rest(workers={"w": 1})
