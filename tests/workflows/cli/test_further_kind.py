@@ -9,7 +9,6 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support import libyaml
 from tests.support.cli.fixtures import ROOT
 
 pytestmark = pytest.mark.thorough
@@ -31,7 +30,9 @@ def done(site: Path) -> dict[str, Any]:
 
 
 def exported(site: Path, kind: str) -> str:
-    documents = (each for file in site.glob("overlay/**/*.yaml") for each in libyaml.load_all(file.read_text()))
+    documents = (
+        each for file in site.glob("overlay/**/*.yaml") for each in yaml.load_all(file.read_text(), yaml.CSafeLoader)
+    )
     return json.dumps([each for each in documents if each.get("kind") == kind])
 
 

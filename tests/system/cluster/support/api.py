@@ -7,13 +7,12 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+import yaml
 from kubernetes import config
 from kubernetes.client import ApiException
 from kubernetes.dynamic import DynamicClient, Resource
 from urllib3 import HTTPResponse
 from urllib3.exceptions import HTTPError
-
-from tests.support import libyaml
 
 Object = dict[str, Any]
 
@@ -84,7 +83,7 @@ class Api:
 
     def apply(self, manifest: str) -> None:
         """Apply the manifest server-side, forcing ownership of every field and rejecting unknown fields."""
-        for document in libyaml.load_all(manifest):
+        for document in yaml.load_all(manifest, yaml.CSafeLoader):
             for one in document.get("items", [document]):
                 resource = self._client.resources.get(api_version=one["apiVersion"], kind=one["kind"])
                 strict = [("fieldValidation", "Strict")]

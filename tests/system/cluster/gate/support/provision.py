@@ -11,7 +11,6 @@ import yaml
 
 from guards.kube.lease.annotations import LAST_COPIES_KEY
 from guards.shared.naming import lease_name
-from tests.support import libyaml
 from tests.support.site import without_safeguards
 from tests.system.cluster.gate.support.event_bus import event_bus, start_argo_events
 from tests.system.cluster.gate.support.judge import KINDS, UNGATED, judging
@@ -115,7 +114,7 @@ def apply_export(management: Management, site: Path, *, with_crd: bool = True) -
     overlay = site.parent / "overlay/management"
     management.apply(management.built(overlay / "argo-workflows"))
     built = management.run("kustomize", "build", str(overlay / "capi-rollout")).stdout
-    objects = list(libyaml.load_all(built))
+    objects = list(yaml.load_all(built, yaml.CSafeLoader))
     exported = {each["kind"]: each for each in objects}
     if with_crd and (crd := exported.get("CustomResourceDefinition")):
         management.apply(json.dumps(crd))
